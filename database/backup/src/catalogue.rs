@@ -24,6 +24,13 @@
 //!
 //! A snapshot is *complete* if it lacks no keys, and *whole* if it still has the size that was
 //! noted for it and is not known to be damaged. A *rank* is an index into a line's snapshots.
+//!
+//! A restore begins at a snapshot, and follows the *chain* of pieces from its position up to the
+//! first gap. With a snapshot at revision 10 and pieces from 8 to 15, 15 to 20 and 25 to 30, the
+//! chain has the first two pieces, and revisions 21 to 25 are missing.
+//!
+//! A field or parameter with the name `keys` is not about the store's keys. It is the fingerprint
+//! of the public keys for which files are encrypted, and 0 without encryption.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -373,14 +380,17 @@ impl Line {
     pub fn chain(&self, start: Position, millis: u64) -> Chain<'_> {
         let mut chain = Chain { pieces: Vec::new(), end: start, millis, beyond: None };
         for piece in &self.pieces {
-            if !chain.end.covers(piece.from) {
+            let follows_gap = !chain.end.covers(piece.from);
+            if follows_gap {
                 chain.beyond = Some(piece);
                 break;
             }
-            if !chain.end.covers(piece.to) {
+            let extends_chain = !chain.end.covers(piece.to);
+            if extends_chain {
                 chain.end = chain.end.join(piece.to);
                 chain.pieces.push(piece);
-                // A time from the future must not outlast the correction of its clock.
+                // A later piece with a much earlier time shows that the chain's time was from the
+                // future. That time must not outlast the correction of its clock.
                 if piece.millis + SKEW_MILLIS_MAX < chain.millis {
                     chain.millis = piece.millis;
                 }
@@ -465,27 +475,28 @@ impl Line {
     /// which files are dated in the future. Snapshots come first, so that an interrupted removal
     /// leaves no gap.
     pub fn expired(&self, since: u64, now: u64) -> Vec<String> {
-        // A snapshot that is dated too early must not take recent ones with it, and a file from the
-        // future must not stay for ever.
+        // A file from the future does not count as recent, or it would stay for ever.
         let is_recent =
             |file: &File| file.millis > since && file.millis <= now.saturating_add(SKEW_MILLIS_MAX);
         let first_recent = self.snapshots.iter().find(|file| is_recent(file));
+        // A snapshot that is dated too early must not take recent ones with it. So it is old only
+        // if its position is not after that of the first recent one.
         let is_old =
             |file: &File| file.millis <= since && first_recent.is_none_or(|recent| file.to <= recent.to);
         let is_usable = |file: &File| is_old(file) && self.is_whole(file);
-        let Some(count) = self.oldest_needed(is_usable) else { return Vec::new() };
+        let Some(kept_rank) = self.oldest_needed(is_usable) else { return Vec::new() };
 
-        let snapshots = &self.snapshots[..count];
-        let kept = &self.snapshots[count];
-        let base = kept.to;
+        // `kept` is the oldest snapshot that stays. The other variables are what expires, by kind.
+        let kept = &self.snapshots[kept_rank];
+        let snapshots = &self.snapshots[..kept_rank];
         let lacks = snapshots.iter().filter_map(|file| self.lacks_of(file));
         // An upload that has failed at its end leaves a note without a snapshot.
         let notes = self.notes.iter().map(|(_, file)| file);
         let notes = notes.filter(|file| (file.to, file.millis) < (kept.to, kept.millis));
-        // The last piece shows a writer where to continue.
+        // The last piece stays, because it shows a writer where to continue.
         let pieces = &self.pieces[..self.pieces.len().saturating_sub(1)];
-        let pieces = pieces.iter().filter(|file| base.covers(file.to) && !is_recent(file));
-        let hashes = self.hashes.iter().filter(|hash| hash.revision < base.revision);
+        let pieces = pieces.iter().filter(|file| kept.to.covers(file.to) && !is_recent(file));
+        let hashes = self.hashes.iter().filter(|hash| hash.revision < kept.to.revision);
         let hashes = hashes.map(|hash| self.hash_path(*hash));
         // Only the newest verification stays.
         let verified = self.verified.iter().rev().skip(1).map(|millis| self.verified_path(*millis));

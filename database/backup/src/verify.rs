@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use synod_cli_support::progress::show_time;
 use synod_cli_support::{Exit, Failure, note};
 use synod_client::moment::{exact_time, now_millis, parse_period, period_words};
@@ -21,7 +21,7 @@ use synod_storage::kv::FjallKv;
 use synod_storage::mvcc::Revision;
 
 use crate::archive::{Archive, Unfetched, damaged_snapshot};
-use crate::catalogue::{File, Hash, Line, Note};
+use crate::catalogue::{Chain, File, Hash, Line, Note};
 use crate::encryption::NO_KEY;
 use crate::output::{print, time_and_age};
 use crate::restore::goal::Goal;
@@ -60,66 +60,89 @@ struct Finding {
     is_broken: bool,
 }
 
+/// The findings of one line, or of all, added up.
+#[derive(Default)]
+struct Tally {
+    /// The JSON for each snapshot.
+    parts: Vec<Value>,
+    equal_hashes: usize,
+    problems: usize,
+}
+
 pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
     let archive = Archive::open(&arguments.target, &arguments.selection.identity)?;
     let lines = arguments.selection.among(archive.lines()?)?;
     let current = newest(&lines);
     let chosen = if arguments.newest { current.clone() } else { Vec::from_iter(&lines) };
 
-    // The JSON for each snapshot, and the numbers of equal hashes and of problems in all lines.
-    let mut parts = Vec::new();
-    let mut hashes = 0;
-    let mut problems = 0;
+    let mut total = Tally::default();
     for line in chosen {
-        let hashes_before = hashes;
-        let problems_before = problems;
-        let skipped = if arguments.newest { line.snapshots.len() - 1 } else { 0 };
-        for (rank, snapshot) in line.snapshots.iter().enumerate().skip(skipped) {
-            let finding =
-                examine(&archive, line, snapshot, line.snapshots.get(rank + 1), &arguments.directory)?;
-            for note in finding.notes(snapshot).into_iter().filter(|note| !line.has_note(snapshot, *note)) {
-                leave_note(&archive, &line.note_path(note, snapshot.to, snapshot.millis));
-            }
-            if !is_json {
-                print(&finding.describe(line, snapshot))?;
-            }
-            hashes += finding.equal.len();
-            problems += finding.problems.len();
-            parts.push(json!({
-                "line": line.number,
-                "snapshot": snapshot.path,
-                "first_revision": snapshot.to.revision,
-                "last_revision": finding.reached,
-                "equal_hashes": finding.equal,
-                "problems": finding.problems,
-            }));
-        }
-        if hashes > hashes_before && problems == problems_before {
-            leave_note(&archive, &line.verified_path(now_millis()));
-        }
+        let tally = verify_line(&archive, line, arguments, is_json)?;
+        total.parts.extend(tally.parts);
+        total.equal_hashes += tally.equal_hashes;
+        total.problems += tally.problems;
     }
 
     let last_millis = current.iter().map(|line| line.last_millis()).max().unwrap_or(0);
     let age = Duration::from_millis(now_millis().saturating_sub(last_millis));
-    let exceeded = arguments.max_age.filter(|limit| age > *limit);
-    let (exit, verdict) = match (problems, hashes) {
-        (0, _) if let Some(limit) = exceeded => {
-            (Exit::Bad, format!("The backup is older than {} (--max-age).", period_words(limit)))
-        }
-        (0, 0) => (
-            Exit::Partial,
-            "The files can be restored, but there is no hash of the cluster to compare.".into(),
-        ),
-        (0, _) => (Exit::Fine, "The backup can be restored, and gives the cluster's hashes.".into()),
-        _ => (Exit::Bad, format!("The backup has {}.", counted(problems, "problem"))),
-    };
+    let exceeded_age = arguments.max_age.filter(|limit| age > *limit);
+    let (exit, verdict) = judge(&total, exceeded_age);
     if is_json {
-        let result = json!({ "verdict": verdict, "last_time": exact_time(last_millis), "parts": parts });
+        let result =
+            json!({ "verdict": verdict, "last_time": exact_time(last_millis), "parts": total.parts });
         print(&format!("{result}\n"))?;
     } else {
         print(&format!("The last moment is {}.\n{verdict}\n", time_and_age(last_millis)))?;
     }
     Ok(exit)
+}
+
+/// The exit code and the last sentence. `exceeded_age` is `--max-age`, if the backup is older.
+fn judge(total: &Tally, exceeded_age: Option<Duration>) -> (Exit, String) {
+    if total.problems > 0 {
+        (Exit::Bad, format!("The backup has {}.", counted(total.problems, "problem")))
+    } else if let Some(limit) = exceeded_age {
+        (Exit::Bad, format!("The backup is older than {} (--max-age).", period_words(limit)))
+    } else if total.equal_hashes == 0 {
+        (Exit::Partial, "The files can be restored, but there is no hash of the cluster to compare.".into())
+    } else {
+        (Exit::Fine, "The backup can be restored, and gives the cluster's hashes.".into())
+    }
+}
+
+/// Verifies the snapshots of a line, or only its newest one, and leaves the notes in the target.
+fn verify_line(
+    archive: &Archive,
+    line: &Line,
+    arguments: &Arguments,
+    is_json: bool,
+) -> Result<Tally, Failure> {
+    let mut tally = Tally::default();
+    let skipped = if arguments.newest { line.snapshots.len() - 1 } else { 0 };
+    for (rank, snapshot) in line.snapshots.iter().enumerate().skip(skipped) {
+        let finding = examine(archive, line, snapshot, line.snapshots.get(rank + 1), &arguments.directory)?;
+        for note in finding.notes(snapshot).into_iter().filter(|note| !line.has_note(snapshot, *note)) {
+            leave_note(archive, &line.note_path(note, snapshot.to, snapshot.millis));
+        }
+        if !is_json {
+            print(&finding.describe(line, snapshot))?;
+        }
+        tally.equal_hashes += finding.equal.len();
+        tally.problems += finding.problems.len();
+        tally.parts.push(json!({
+            "line": line.number,
+            "snapshot": snapshot.path,
+            "first_revision": snapshot.to.revision,
+            "last_revision": finding.reached,
+            "equal_hashes": finding.equal,
+            "problems": finding.problems,
+        }));
+    }
+
+    if tally.equal_hashes > 0 && tally.problems == 0 {
+        leave_note(archive, &line.verified_path(now_millis()));
+    }
+    Ok(tally)
 }
 
 /// Verifies a snapshot, and the changes up to the `next`. Damage is a finding, and no failure.
@@ -131,7 +154,7 @@ fn examine(
     directory: &Path,
 ) -> Result<Finding, Failure> {
     let mut finding = Finding::default();
-    match verify(archive, line, snapshot, next, directory, &mut finding) {
+    match restore_and_compare(archive, line, snapshot, next, directory, &mut finding) {
         Ok(()) => {}
         Err(failure) if failure.exit == Exit::Bad => {
             // A piece whose private key was not given may be intact, so it gets no note.
@@ -154,7 +177,7 @@ fn examine(
 }
 
 /// Does the work of `examine`. What it has entered into `finding` stays valid if it fails.
-fn verify(
+fn restore_and_compare(
     archive: &Archive,
     line: &Line,
     snapshot: &File,
@@ -162,13 +185,9 @@ fn verify(
     directory: &Path,
     finding: &mut Finding,
 ) -> Result<(), Failure> {
+    // The pieces that follow the snapshot, up to their first gap.
     let chain = line.chain(snapshot.to, 0);
-    // The pieces must reach the next snapshot. After the newest one, any gap is a problem.
-    if next.is_none_or(|next| chain.end.revision < next.to.revision) {
-        let lost =
-            |next: &File| format!("revisions after {} are missing before {}", chain.end.revision, next.path);
-        finding.problems.extend(chain.gap().or(next.map(lost)));
-    }
+    finding.problems.extend(missing_revisions(&chain, next));
     if let Some(list) = line.lacks_of(snapshot) {
         let lacks = archive.lacks(list).join(", ");
         finding.problems.push(format!("{} is from a damaged member, and lacks {lacks}", snapshot.path));
@@ -199,6 +218,18 @@ fn verify(
     repeat(archive, line, snapshot, &mut founding, course).map(drop)
 }
 
+/// The problem if the pieces do not reach the `next` snapshot. After the newest snapshot, any gap
+/// is a problem.
+fn missing_revisions(chain: &Chain<'_>, next: Option<&File>) -> Option<String> {
+    let Some(next) = next else { return chain.gap() };
+    let reached = chain.end.revision;
+    if reached >= next.to.revision {
+        return None;
+    }
+    Some(chain.gap().unwrap_or_else(|| format!("revisions after {reached} are missing before {}", next.path)))
+}
+
+/// Whether a file could not be decrypted, because its private key was not given.
 fn lacks_key(failure: &Failure) -> bool {
     failure.message.as_ref().is_some_and(|message| message.contains(NO_KEY))
 }

@@ -31,51 +31,64 @@ const KDC_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// sentence for the user.
 pub async fn offer(service: Option<&str>, host: &str) -> Result<String, String> {
     let settings = Settings::read()?;
-    let Cache { client, clock_offset_seconds: ahead, credentials, .. } = read_cache(&settings)?;
-    let service = match service {
-        Some(service) => Name::parse(service, client.realm())?,
-        None if host.parse().is_ok_and(|address: std::net::IpAddr| address.is_loopback()) => {
-            Name::parse("HTTP/localhost", client.realm())?
-        }
-        None => Name::parse(&format!("HTTP/{}", host.to_lowercase()), client.realm())?,
-    };
+    let cache = read_cache(&settings)?;
+    let service = service_name(service, host, cache.client.realm())?;
+    let credential = ticket_for(&service, &cache, &settings).await?;
+    let offer = negotiate::offer(&credential, kdc_now(&cache), &mut random);
+    Ok(format!("Negotiate {}", BASE64_STANDARD.encode(offer)))
+}
 
-    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let shift = Duration::from_secs(ahead.unsigned_abs().into());
-    // The time by the clock of the key distribution centre, which has dated the tickets.
-    let kdc_now = || if ahead < 0 { now().saturating_sub(shift) } else { now() + shift };
-    let valid = |server: &Name| {
-        credentials
-            .iter()
-            .rfind(|credential| credential.ticket.server() == server && credential.end > kdc_now())
-    };
-    // The ticket for the member, and the ticket-granting ticket with which a new one is fetched.
-    let cached = valid(&service);
-    let granting = Name::granting(client.realm()).and_then(|name| valid(&name));
+fn service_name(service: Option<&str>, host: &str, realm: &str) -> Result<Name, String> {
+    match service {
+        Some(service) => Name::parse(service, realm),
+        None if host.parse().is_ok_and(|address: std::net::IpAddr| address.is_loopback()) => {
+            Name::parse("HTTP/localhost", realm)
+        }
+        None => Name::parse(&format!("HTTP/{}", host.to_lowercase()), realm),
+    }
+}
+
+/// A ticket for `service`: a new one if that is worth fetching and can be had, or else the cached
+/// one.
+async fn ticket_for(service: &Name, cache: &Cache, settings: &Settings) -> Result<Credential, String> {
+    let client = &cache.client;
+    let cached = newest_valid(cache, service);
+    // A new ticket is fetched with the ticket-granting ticket.
+    let granting = Name::granting(client.realm()).and_then(|name| newest_valid(cache, &name));
 
     // By the member's clock, a ticket that ends soon may have ended already. A new one helps only
     // if the ticket-granting ticket lasts longer.
     let is_worth_fetching = |granting: &&Credential| {
-        cached.is_none_or(|cached| cached.end <= kdc_now() + SKEW && cached.end < granting.end)
+        cached.is_none_or(|cached| cached.end <= kdc_now(cache) + SKEW && cached.end < granting.end)
     };
-    let credential = match (cached, granting.filter(is_worth_fetching)) {
-        (_, Some(granting)) => {
-            let exchange =
-                Exchange::with_ticket(granting, Wish::new(service.clone()), kdc_now(), &mut random);
-            let mut kdcs = settings.kdcs(client.realm());
-            if cached.is_some() {
-                kdcs.truncate(KDCS_WITH_TICKET_MAX);
-            }
-            let fetched = fetch(&exchange, &kdcs).await;
-            let fetched = fetched.or_else(|reason| cached.cloned().ok_or(reason));
-            fetched.map_err(|reason| format!("cannot get a ticket for {service}: {reason}"))?
-        }
-        (Some(cached), None) => cached.clone(),
-        (None, None) => return Err(format!("the tickets of {client} have expired; run kinit")),
+    let Some(granting) = granting.filter(is_worth_fetching) else {
+        return cached.cloned().ok_or_else(|| format!("the tickets of {client} have expired; run kinit"));
     };
 
-    let offer = negotiate::offer(&credential, kdc_now(), &mut random);
-    Ok(format!("Negotiate {}", BASE64_STANDARD.encode(offer)))
+    let exchange = Exchange::with_ticket(granting, Wish::new(service.clone()), kdc_now(cache), &mut random);
+    let mut kdcs = settings.kdcs(client.realm());
+    if cached.is_some() {
+        kdcs.truncate(KDCS_WITH_TICKET_MAX);
+    }
+    let fetched = fetch(&exchange, &kdcs).await;
+    let ticket = fetched.or_else(|reason| cached.cloned().ok_or(reason));
+    ticket.map_err(|reason| format!("cannot get a ticket for {service}: {reason}"))
+}
+
+/// The newest ticket for `server` in the cache that has not ended.
+fn newest_valid<'c>(cache: &'c Cache, server: &Name) -> Option<&'c Credential> {
+    cache
+        .credentials
+        .iter()
+        .rfind(|credential| credential.ticket.server() == server && credential.end > kdc_now(cache))
+}
+
+/// The time by the clock of the key distribution centre, which has dated the tickets.
+fn kdc_now(cache: &Cache) -> Duration {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let ahead = cache.clock_offset_seconds;
+    let shift = Duration::from_secs(ahead.unsigned_abs().into());
+    if ahead < 0 { now.saturating_sub(shift) } else { now + shift }
 }
 
 fn random() -> u64 {
@@ -112,6 +125,8 @@ async fn ask(kdc: &str, request: &[u8]) -> io::Result<Vec<u8>> {
     Ok(reply)
 }
 
+/// Reads the user's ticket cache. Its name is a path, `FILE:PATH`, `DIR::PATH` for one file of a
+/// folder, or `DIR:FOLDER` for the file that the folder's file `primary` names.
 fn read_cache(settings: &Settings) -> Result<Cache, String> {
     let configured = || settings.values(&["libdefaults", "default_ccache_name"]).next().map(str::to_owned);
     let name = env::var("KRB5CCNAME")
@@ -161,6 +176,7 @@ impl Settings {
         let list = env::var_os("KRB5_CONFIG").unwrap_or_else(|| "/etc/krb5.conf".into());
         let mut settings = Settings::default();
         let mut files = env::split_paths(&list).collect::<Vec<_>>();
+        // The list grows while it is read, because each file appends those that it includes.
         for index in 0..INCLUDES_MAX {
             let Some(file) = files.get(index) else { break };
             match read(file) {

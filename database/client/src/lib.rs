@@ -300,12 +300,14 @@ impl Client {
         // The requests that wait for an answer, and the names of all endpoints that were asked.
         let mut sent = FuturesUnordered::new();
         let mut names = Vec::new();
-        // `late` is the timeout of the whole call, from the first request on. `another` fires when
-        // an endpoint has used its share of that time. A request that may be repeated then goes to
-        // the next endpoint too, while the earlier ones stay open.
-        let late = tokio::time::sleep(patience);
-        let another = tokio::time::sleep(patience);
-        tokio::pin!(late, another);
+        // The first timer limits the whole call, from the first request on. The second fires when
+        // an endpoint has used its share of that time, such as 2 s of 6 s with three endpoints. A
+        // request that may be repeated then goes to the next endpoint too, while the earlier ones
+        // stay open.
+        let call_timeout = tokio::time::sleep(patience);
+        let share_timeout = tokio::time::sleep(patience);
+        tokio::pin!(call_timeout, share_timeout);
+        // Whether the request is to be sent to the next endpoint that connects.
         let mut wants_another = true;
         loop {
             tokio::select! {
@@ -328,18 +330,18 @@ impl Client {
                     Some((index, channel)) => {
                         let now = Instant::now();
                         if names.is_empty() {
-                            late.as_mut().reset(now + patience);
+                            call_timeout.as_mut().reset(now + patience);
                         }
                         names.push(self.endpoints[index].name());
-                        another.as_mut().reset(now + patience / self.endpoints.len() as u32);
+                        share_timeout.as_mut().reset(now + patience / self.endpoints.len() as u32);
                         wants_another = false;
                         let answer = login::call(channel, &self.endpoints[index], self.user.as_ref(), send);
                         sent.push(async move { (index, answer.await) });
                     }
-                    None if sent.is_empty() => return Err(self.nobody(&connecting)),
+                    None if sent.is_empty() => return Err(self.no_endpoint_left(&connecting)),
                     None => wants_another = false,
                 },
-                () = &mut late, if !sent.is_empty() => {
+                () = &mut call_timeout, if !sent.is_empty() => {
                     let waited = duration::format(patience);
                     let names = names.join(", ");
                     let message = format!("{names} did not answer within {waited} (--command-timeout)");
@@ -348,8 +350,8 @@ impl Client {
                         Repeat::Forbidden => unknown_outcome(message),
                     }));
                 }
-                () = &mut another, if !wants_another && repeat == Repeat::Allowed => {
-                    another.as_mut().reset(Instant::now() + patience);
+                () = &mut share_timeout, if !wants_another && repeat == Repeat::Allowed => {
+                    share_timeout.as_mut().reset(Instant::now() + patience);
                     wants_another = true;
                 }
             }
@@ -360,7 +362,9 @@ impl Client {
     /// and the connection.
     pub async fn connect(&self, first: usize) -> Result<(usize, Channel), Failure> {
         let mut connecting = HappyEyeballs::new(&self.endpoints, first);
-        let Some((index, channel)) = connecting.next().await else { return Err(self.nobody(&connecting)) };
+        let Some((index, channel)) = connecting.next().await else {
+            return Err(self.no_endpoint_left(&connecting));
+        };
         let logging_in = login::log_in(channel, &self.endpoints[index], self.user.as_ref());
         let logged_in = self.within_command_timeout(logging_in).await?;
         let channel = logged_in.map_err(|status| failure_of(&status))?;
@@ -376,8 +380,8 @@ impl Client {
         })
     }
 
-    /// The failure when no endpoint is left to try.
-    fn nobody(&self, connecting: &HappyEyeballs<'_>) -> Failure {
+    /// The failure that lists why each endpoint could not be used.
+    fn no_endpoint_left(&self, connecting: &HappyEyeballs<'_>) -> Failure {
         self.timed_out(Failure::unreachable(format!("no endpoint answers: {}", connecting.failures())))
     }
 

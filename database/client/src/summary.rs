@@ -70,9 +70,25 @@ impl Summary {
     /// Asks in one request, and in two more if the server has no summaries.
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
         let began = Instant::now();
-        let asked = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let asked_at = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let response = FullSummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
-        if let FullSummaryResponse {
+        if let Some(summary) = Summary::of_response(response.into_inner(), asked_at, began) {
+            return Ok(Response::new(summary));
+        }
+
+        // etcd and earlier versions have no summary.
+        let mut maintenance = maintenance(channel.clone());
+        let mut observers = observers(channel);
+        let request = ListRequest { linearizable: false, observers: true };
+        let (status, list) =
+            tokio::join!(maintenance.status(StatusRequest {}), observers.member_list(request));
+        Ok(status?.map(|status| Summary::of_status(status, list.map(Response::into_inner))))
+    }
+
+    /// The summary in a response; `None` if the server has no summaries. The request was sent at
+    /// `asked_at` by the system's clock, since 1970, and at `began` by the monotonic clock.
+    fn of_response(response: FullSummaryResponse, asked_at: Duration, began: Instant) -> Option<Summary> {
+        let FullSummaryResponse {
             status: Some(status),
             list: Some(mut list),
             links,
@@ -89,42 +105,36 @@ impl Summary {
             is_disk_full,
             name,
             ..
-        } = response.into_inner()
-        {
-            // The list lacks the member's own name until it has applied the entry with that name.
-            let own = status.header.as_ref().map(|header| header.member_id);
-            for member in &mut list.members {
-                if Some(member.id) == own && member.name.is_empty() {
-                    member.name.clone_from(&name);
-                }
-            }
-            let told = clock_nanoseconds.map(Duration::from_nanos);
-            return Ok(Response::new(Summary {
-                status,
-                list: Ok(list),
-                links,
-                release,
-                outlook,
-                warnings,
-                backups: Backups { age_seconds: backup_age_seconds, writers: backup_writers },
-                clock: told.map(|told| ClockOffset::of(asked, began.elapsed(), told)),
-                diagnosis: Diagnosis {
-                    cluster_format_level,
-                    log_end,
-                    member_to_force,
-                    lag_seconds,
-                    is_disk_full,
-                },
-            }));
-        }
+        } = response
+        else {
+            return None;
+        };
 
-        // etcd and earlier versions have no summary.
-        let mut maintenance = maintenance(channel.clone());
-        let mut observers = observers(channel);
-        let request = ListRequest { linearizable: false, observers: true };
-        let (status, list) =
-            tokio::join!(maintenance.status(StatusRequest {}), observers.member_list(request));
-        Ok(status?.map(|status| Summary::of_status(status, list.map(Response::into_inner))))
+        // The list lacks the member's own name until it has applied the entry with that name.
+        let own_id = status.header.as_ref().map(|header| header.member_id);
+        for member in &mut list.members {
+            if Some(member.id) == own_id && member.name.is_empty() {
+                member.name.clone_from(&name);
+            }
+        }
+        let member_time = clock_nanoseconds.map(Duration::from_nanos);
+        Some(Summary {
+            status,
+            list: Ok(list),
+            links,
+            release,
+            outlook,
+            warnings,
+            backups: Backups { age_seconds: backup_age_seconds, writers: backup_writers },
+            clock: member_time.map(|time| ClockOffset::of(asked_at, began.elapsed(), time)),
+            diagnosis: Diagnosis {
+                cluster_format_level,
+                log_end,
+                member_to_force,
+                lag_seconds,
+                is_disk_full,
+            },
+        })
     }
 
     /// Whether the member's disk is too full for puts. etcd, and Synod before 0.1.5, never say so.

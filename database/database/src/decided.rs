@@ -85,11 +85,11 @@ impl Decided {
         // If the caller's right to its leases was checked, another user who attaches a key to one
         // of them may void that check. A key that the caller attaches is one that the caller may
         // write.
-        let is_stranger = self.may_use_leases.is_some() && !caller.is_same_user(writer);
-        let used = if is_stranger { leases_of(&self.operation) } else { BTreeSet::new() };
+        let may_void_check = self.may_use_leases.is_some() && !caller.is_same_user(writer);
+        let checked_leases = if may_void_check { leases_of(&self.operation) } else { BTreeSet::new() };
         let path = decision.map(|decision| &decision.path[..]);
         operation.steps(path).iter().filter(|step| step.writes()).any(|step| {
-            let attaches_key = matches!(step, Step::Put(put) if used.contains(&put.lease));
+            let attaches_key = matches!(step, Step::Put(put) if checked_leases.contains(&put.lease));
             let span = step.span();
             attaches_key || self.keys.iter().any(|read| read.span().overlaps(&span))
         })

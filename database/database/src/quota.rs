@@ -151,9 +151,10 @@ impl Quota {
         let Operation::Txn(txn) = operation else { return false };
         let [RequestOp::Put(put)] = &txn.success[..] else { return false };
         let [RequestOp::Range(_)] = &txn.failure[..] else { return false };
-        put.key == COMPACTION_KEY
-            && put.value.len() <= COMPACTION_VALUE_BYTES_MAX
-            && !put.ignore_value
-            && (self.limit_bytes == 0 || used_bytes / COMPACTION_KEY_PERCENT_MAX < self.limit_bytes / 100)
+        let is_compaction_put =
+            put.key == COMPACTION_KEY && put.value.len() <= COMPACTION_VALUE_BYTES_MAX && !put.ignore_value;
+        // Both sides are divided, because a product could overflow.
+        let is_below_share = used_bytes / COMPACTION_KEY_PERCENT_MAX < self.limit_bytes / 100;
+        is_compaction_put && (self.limit_bytes == 0 || is_below_share)
     }
 }

@@ -1,7 +1,14 @@
 //! Checks a member's data directory before anything in it is changed: its identity, its log and its
 //! store, and whether they belong together.
+//!
+//! The log is judged against *evidence* from outside it: the store, and the notes that the member
+//! has kept in the record of its lives. A log that is not sound is replaced by a new one, which is
+//! built from its intact records. If the member needs some of the missing records, it starts as a
+//! recovering member, and gets them from the others. The only voter has nobody to get them from,
+//! so it refuses to start unless it is forced.
 
 use std::io;
+use std::path::PathBuf;
 
 use synod_database::guard::{Condition, LogEvidence, LogVerdict, NewLog, Remnant};
 use synod_database::raft::Configuration;
@@ -10,7 +17,7 @@ use synod_storage::kv::{CheckedStore, Space};
 use synod_storage::mvcc::meta_key;
 use synod_storage::wal::LogError;
 
-use crate::config::{MemberConfig, StartError, directory_error};
+use crate::config::{MemberConfig, StartError};
 use crate::force_mark;
 use crate::identity::{self, Identity};
 use crate::lives::LivesRecord;
@@ -91,57 +98,58 @@ impl Checked {
         let damage = self.describe_damage();
         // The log is read again as a damaged one, which may yield more records, and judged again.
         self.log.read_remains()?;
-        let (mut new_log, is_lost) = match evidence.judge(&self.log.found) {
-            LogVerdict::Whole(new_log) => (new_log, false),
-            LogVerdict::Lost(new_log) => (new_log, true),
+        match evidence.judge(&self.log.found) {
+            LogVerdict::Whole(new_log) => {
+                self.require_identity(config)?;
+                self.refuse_unmounted_log(config, is_forced)?;
+                tracing::warn!(damage, "the log is damaged, but this member no longer needs what is missing");
+                Ok(Some(new_log))
+            }
+            LogVerdict::Lost(new_log) => {
+                self.require_identity(config)?;
+                self.judge_loss(config, evidence, new_log, &damage, is_forced).map(Some)
+            }
             LogVerdict::StoreBehind(base) => {
-                return Err(StartError::StoreLost { applied: evidence.applied.index.0, base: base.0 });
+                Err(StartError::StoreLost { applied: evidence.applied.index.0, base: base.0 })
             }
-            _ => return Ok(None),
-        };
+            _ => Ok(None),
+        }
+    }
 
-        let path = config.data_dir.join("member").join("wal");
-        // The directory has data, but no owner who could recover.
-        if self.identity.is_none() {
-            return Err(self.log.damage.take().map_or(StartError::LogLost { path }, StartError::Log));
-        }
-        // The member has lost records, and has no leader from which to get them back.
-        let is_stuck = !is_forced && is_lost && self.is_alone(&new_log);
-        if is_lost {
-            // A leader's entries are more certain than ones with a corrected bit. So the corrected
-            // log is used only if no leader will help. Otherwise only its boot number, its vote and
-            // its count of records are taken.
-            let corrected = self.log.corrected()?;
-            match evidence.judge(&corrected) {
-                LogVerdict::Whole(whole) if is_stuck || is_forced => {
-                    tracing::warn!(damage, "corrected a flipped bit in the log; check the disk");
-                    return Ok(Some(whole));
-                }
-                LogVerdict::Whole(fuller) | LogVerdict::Lost(fuller) => new_log.take_votes_of(&fuller),
-                _ => {}
+    /// Decides how a member starts whose log has lost records that it needs. `new_log` is built
+    /// from the intact records. Returns the log to start on, or the reason for not starting.
+    fn judge_loss(
+        &mut self,
+        config: &MemberConfig,
+        evidence: &LogEvidence,
+        mut new_log: NewLog,
+        damage: &str,
+        is_forced: bool,
+    ) -> Result<NewLog, StartError> {
+        // Whether the member has no leader from which to get the records back, and may not go on
+        // without them either.
+        let is_stuck = !is_forced && self.is_alone(&new_log);
+
+        // A leader's entries are more certain than ones with a corrected bit. So the corrected log
+        // is used only if no leader will help. Otherwise only its boot number, its vote and its
+        // count of records are taken.
+        let corrected = self.log.corrected()?;
+        match evidence.judge(&corrected) {
+            LogVerdict::Whole(whole) if is_stuck || is_forced => {
+                tracing::warn!(damage, "corrected a flipped bit in the log; check the disk");
+                return Ok(whole);
             }
-            // A member that was not sound before has lost more than these records.
-            let has_lost_more = self.lives.guard.condition != Condition::Sound;
-            self.remnant = if has_lost_more { None } else { evidence.remnant(&corrected) };
+            LogVerdict::Whole(fuller) | LogVerdict::Lost(fuller) => new_log.take_votes_of(&fuller),
+            _ => {}
         }
-        // If the log is a link, its disk may just not be mounted.
-        let may_be_unmounted = || !is_forced && path.is_symlink();
-        if self.log.directory.is_none() && (is_stuck || may_be_unmounted()) {
-            return Err(StartError::LogLost { path });
-        }
+        // A member that was not sound before has lost more than these records.
+        let has_lost_more = self.lives.guard.condition != Condition::Sound;
+        self.remnant = if has_lost_more { None } else { evidence.remnant(&corrected) };
+
         if is_stuck {
-            let is_unreadable = matches!(self.log.damage, Some(LogError::Io { .. }));
-            let text = if is_unreadable {
-                unreadable_refusal(config, &damage)
-            } else {
-                refusal(config, &damage, &new_log)
-            };
-            return Err(directory_error(&path)(io::Error::new(io::ErrorKind::InvalidData, text)));
+            return Err(self.error_of_only_voter(config, damage, &new_log));
         }
-        if !is_lost {
-            tracing::warn!(damage, "the log is damaged, but this member no longer needs what is missing");
-            return Ok(Some(new_log));
-        }
+        self.refuse_unmounted_log(config, is_forced)?;
 
         // A read error may pass, and the logs of the other members may have it too. So the member
         // does not give its log up for that.
@@ -158,7 +166,39 @@ impl Checked {
         if self.lives.guard.condition == Condition::Sound {
             self.lives.guard.condition = Condition::Recovering;
         }
-        Ok(Some(new_log))
+        Ok(new_log)
+    }
+
+    /// Refuses a damaged log in a directory without an identity, which has data, but no owner who
+    /// could recover.
+    fn require_identity(&mut self, config: &MemberConfig) -> Result<(), StartError> {
+        if self.identity.is_some() {
+            return Ok(());
+        }
+        let path = log_path(config);
+        Err(self.log.damage.take().map_or(StartError::LogLost { path }, StartError::Log))
+    }
+
+    /// Refuses a log that has no segments and is a link, because its disk may just not be mounted.
+    fn refuse_unmounted_log(&self, config: &MemberConfig, is_forced: bool) -> Result<(), StartError> {
+        let path = log_path(config);
+        if self.log.directory.is_none() && !is_forced && path.is_symlink() {
+            return Err(StartError::LogLost { path });
+        }
+        Ok(())
+    }
+
+    /// The error with which the only voter refuses to start after a loss of records.
+    fn error_of_only_voter(&self, config: &MemberConfig, damage: &str, new_log: &NewLog) -> StartError {
+        let path = log_path(config);
+        if self.log.directory.is_none() {
+            return StartError::LogLost { path };
+        }
+        let is_unreadable = matches!(self.log.damage, Some(LogError::Io { .. }));
+        let text =
+            if is_unreadable { unreadable_refusal(config, damage) } else { refusal(config, damage, new_log) };
+        let source = io::Error::new(io::ErrorKind::InvalidData, text);
+        StartError::Directory { path, source }
     }
 
     /// Whether no other member can become the leader. The lost records may have changed the voters,
@@ -186,6 +226,10 @@ impl Checked {
             ),
         }
     }
+}
+
+fn log_path(config: &MemberConfig) -> PathBuf {
+    config.data_dir.join("member").join("wal")
 }
 
 /// The advice for a segment of the log that has an unreadable sector.

@@ -1,8 +1,8 @@
 //! The free space of a file system, and the reserve that a member keeps on the disk of its data.
 //!
 //! Making room takes room: a start saves small files, and a deletion is flushed before anything is
-//! freed. Another program may leave none. So a member keeps a file without content, and removes it
-//! when it needs its space. It keeps inodes (`spare_inodes.rs`) for the same reason.
+//! freed. Another program may leave none. So a member keeps a file that holds no data, and removes
+//! it when it needs its space. It keeps inodes (`spare_inodes.rs`) for the same reason.
 
 use std::fs::{self, File};
 use std::io;
@@ -22,7 +22,7 @@ const RESERVE_SHARE: u64 = 8;
 /// The unit in which the system counts the blocks of a file.
 const BLOCK_BYTES: u64 = 512;
 
-/// The reserve of a data directory.
+/// The reserve of a data directory, by the path of its file.
 pub struct Reserve(PathBuf);
 
 impl Reserve {
@@ -37,7 +37,7 @@ impl Reserve {
     /// # Errors
     /// When the disk cannot be measured.
     pub fn disk(&self) -> io::Result<DiskSpace> {
-        let mut disk = space_and_inodes_of(&self.0.with_file_name(""))?;
+        let mut disk = space_and_inodes_of(&self.directory())?;
         let missing_bytes = wanted_bytes(disk).saturating_sub(bytes_on_disk(&self.0));
         disk.free_bytes = disk.free_bytes.saturating_sub(missing_bytes);
         disk.free_inodes = disk.free_inodes.saturating_sub(self.inodes().missing(disk));
@@ -86,9 +86,14 @@ impl Reserve {
     }
 
     fn balance_inodes_for(&self, need: Need) {
-        if let Ok(disk) = space_and_inodes_of(&self.0.with_file_name("")) {
+        if let Ok(disk) = space_and_inodes_of(&self.directory()) {
             self.inodes().balance(disk, need);
         }
+    }
+
+    /// The directory that has the reserve's file.
+    fn directory(&self) -> PathBuf {
+        self.0.with_file_name("")
     }
 
     fn inodes(&self) -> SpareInodes {

@@ -4,6 +4,9 @@
 //! The directory's id is drawn when the directory is created, published to the cluster with the
 //! member's name, and sent to every peer. A member that comes back on an empty disk has lost its
 //! votes, though its name is right. Its new directory id gives it away, and it must recover.
+//!
+//! Two other files repeat these facts, so that a lost identity file can be rebuilt: `membership`
+//! names the cluster and the member, and `lives` has the directory's id.
 
 use std::fs;
 use std::path::Path;
@@ -61,35 +64,45 @@ pub fn read(
     known: Option<&Membership>,
 ) -> Result<Option<Identity>, StartError> {
     let path = directory.join(FILE);
-    let found = checked_file::read(&path).map_err(directory_error(directory))?;
-    let written = found.as_deref().and_then(parse);
+    let text = checked_file::read(&path).map_err(directory_error(directory))?;
+    let written = text.as_deref().and_then(parse);
     let is_lost = written.is_none();
-    let derived = || {
-        let known = known?;
-        let id = LivesRecord::directory_id(directory)?;
-        Some((owner(known.cluster_id, known.member_id), id))
-    };
-    let Some((found, id)) = written.or_else(derived) else {
-        if let Some(found) = found {
-            return Err(StartError::IdentityDamaged { path, found: found.trim_end().to_owned() });
+    let Some(content) = written.or_else(|| reconstruct(directory, known)) else {
+        if let Some(text) = text {
+            return Err(StartError::IdentityDamaged { path, found: text.trim_end().to_owned() });
         }
         // Operators who expected data learn here that the disk is not mounted.
         let path = config.data_dir.display();
         tracing::info!(%path, "the data directory is empty: this member begins without data");
         return Ok(None);
     };
+
     let expected = owner(config.cluster_id, config.member_id);
-    if found != expected {
-        return Err(StartError::Foreign { path: config.data_dir.clone(), found, expected });
+    if content.owner != expected {
+        return Err(StartError::Foreign { path: config.data_dir.clone(), found: content.owner, expected });
     }
-    Ok(Some(Identity { id, is_lost }))
+    Ok(Some(Identity { id: content.directory_id, is_lost }))
 }
 
-/// The owner and the directory's id in the content of the file; `None` if it is damaged.
-fn parse(content: &str) -> Option<(String, u64)> {
-    let (owner, id) = checked_file::verify(content)?.split_once(DIRECTORY)?;
-    let id = u64::from_str_radix(id, 16).ok()?;
-    Some((owner.to_owned(), id))
+/// What the identity file says, as in `cluster c1 member 2 directory 9f3a`.
+struct Content {
+    /// The words that name the cluster and the member.
+    owner: String,
+    directory_id: u64,
+}
+
+/// Parses the text of the file; `None` if it is damaged.
+fn parse(text: &str) -> Option<Content> {
+    let (owner, id) = checked_file::verify(text)?.split_once(DIRECTORY)?;
+    let directory_id = u64::from_str_radix(id, 16).ok()?;
+    Some(Content { owner: owner.to_owned(), directory_id })
+}
+
+/// What a lost identity file said, according to the other files.
+fn reconstruct(directory: &Path, known: Option<&Membership>) -> Option<Content> {
+    let known = known?;
+    let directory_id = LivesRecord::directory_id(directory)?;
+    Some(Content { owner: owner(known.cluster_id, known.member_id), directory_id })
 }
 
 /// The id of the cluster that a data directory belongs to, if it has one that can be read.

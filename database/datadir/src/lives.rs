@@ -3,8 +3,9 @@
 //! `lives` is replaced durably at each start, at an orderly stop, and before a new life of a peer
 //! is admitted. `lives.copy` is written just before it, with the same content. `lives.recent` has
 //! the numbers that change all the time, and is overwritten without a sync: a kill leaves it, and
-//! after a power cut an older state is merely less exact. All are apart from the log, which
-//! programs without them must still be able to read, and for whose length they vouch.
+//! after a power cut an older state is merely less exact. The files are separate from the log,
+//! because they vouch for its length, and because programs that do not know them must still be able
+//! to read it.
 //!
 //! The files are text: the bytes in Base64, and a checksum. Each version has added its fields at
 //! the end, where older ones ignore them. A *sighting* is what this member has last seen of a peer,
@@ -96,18 +97,22 @@ impl LivesRecord {
     pub(crate) fn directory_id(directory: &Path) -> Option<u64> {
         let text = read_sound(directory).ok().flatten()?;
         let record = unpack(&text).and_then(LivesRecord::decode)?;
-        Some(record.guard.lives.present(0).directory)
+        Some(record.own_directory_id())
+    }
+
+    /// The id of the directory to which this record belongs.
+    fn own_directory_id(&self) -> u64 {
+        // This member's sighting of itself has the id, whatever number of records it is given.
+        self.guard.lives.present(0).directory
     }
 
     fn read_lives(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
-        // The peers take a member that has lost its lives for an older copy, and it recovers.
+        // If a member has lost both files, its peers regard it as an older copy, and it recovers.
         let Some(text) = read_sound(directory)? else {
             return Ok(LivesRecord { is_upgraded: true, ..LivesRecord::new(directory_id) });
         };
         let record = unpack(&text).and_then(LivesRecord::decode);
-        let Some(mut record) =
-            record.filter(|record| record.guard.lives.present(0).directory == directory_id)
-        else {
+        let Some(mut record) = record.filter(|record| record.own_directory_id() == directory_id) else {
             let text = format!("it is of another directory or version; put the right one back, or {REPLACE}");
             return Err(directory_error(&directory.join(FILE))(io::Error::new(
                 io::ErrorKind::InvalidData,
@@ -138,8 +143,9 @@ impl LivesRecord {
         checked_file::write(directory, FILE, &text)
     }
 
+    /// Decodes what `write` has put behind the version, which `unpack` has removed.
     fn decode(mut bytes: Bytes) -> Option<LivesRecord> {
-        // Whether there is a `stopped_at`, which itself comes later.
+        // The flag for `stopped_at` is skipped, because the whole option comes later.
         bool::decode(&mut bytes)?;
         let is_restored = bool::decode(&mut bytes)?;
         let is_upgraded = bool::decode(&mut bytes)?;
@@ -161,8 +167,10 @@ impl LivesRecord {
 
     /// Takes a note of the log, if it counts more records than the last one.
     pub fn note_log(&mut self, note: Option<LogNote>) {
-        if note.map(|note| note.records) > self.log.map(|note| note.records) {
-            self.log = note;
+        if let Some(note) = note
+            && self.log.is_none_or(|last| note.records > last.records)
+        {
+            self.log = Some(note);
         }
     }
 
@@ -178,8 +186,8 @@ impl LivesRecord {
         bytes
     }
 
-    /// Takes over the recent numbers, if they belong to the same life. `None` only says that it has
-    /// stopped early.
+    /// Takes over the recent numbers, if they belong to the same life. The result exists only for
+    /// `?`: where the bytes end or cannot be decoded, the numbers that were taken so far stay.
     fn merge_recent(&mut self, mut bytes: Bytes) -> Option<()> {
         let tag = u64::decode(&mut bytes)?;
         if tag != self.guard.lives.life().tag {

@@ -7,6 +7,10 @@
 //! takes the rest of it along. Writes that are not compressed stand between those of the stream,
 //! and are no part of it.
 //!
+//! Compression that saves too little is paused. A `Sampler` judges each *sample*, a run of at
+//! least 64 KiB of writes. If 64 KiB have shrunk by less than a quarter, the next 1 MiB stays as it
+//! is, and then another sample is taken.
+//!
 //! Versions before 0.1.3 refuse a compressed record. So a member compresses only once its store has
 //! a format that those versions refuse anyway.
 //!
@@ -52,9 +56,11 @@ pub struct Compressor {
     stream_bytes: usize,
     /// The bytes that the streams of the segment have saved.
     saved_bytes: usize,
-    /// The first is for writes below the size of a sample, and the second for the others. With only
-    /// one, a single archive would stop the compression of thousands of objects.
-    samplers: [Sampler; 2],
+    /// The sampler for writes below the size of a sample.
+    small_writes: Sampler,
+    /// The sampler for the other writes. With only one for all, a single archive would stop the
+    /// compression of thousands of objects.
+    large_writes: Sampler,
 }
 
 impl Compressor {
@@ -74,15 +80,24 @@ impl Compressor {
         }
         let saved_bytes_max = SAVED_SEGMENTS_MAX * log.options().segment_bytes;
         for write in writes.iter_mut().filter(|write| write.len() >= WRITE_BYTES_MIN) {
-            let class = usize::from(write.len() >= SAMPLE_BYTES_MIN);
-            if self.saved_bytes < saved_bytes_max && self.samplers[class].admits(write.len()) {
-                let record = self.record_of(write);
-                let saved_bytes = write.len().saturating_sub(record.len());
-                self.saved_bytes += saved_bytes;
-                self.samplers[class].count(write.len(), saved_bytes);
-                *write = record;
+            if self.saved_bytes >= saved_bytes_max {
+                break;
             }
+            let sampler = self.sampler_for(write.len());
+            if sampler.is_paused() {
+                sampler.skip(write.len());
+                continue;
+            }
+            let record = self.record_of(write);
+            let saved_bytes = write.len().saturating_sub(record.len());
+            self.saved_bytes += saved_bytes;
+            self.sampler_for(write.len()).count(write.len(), saved_bytes);
+            *write = record;
         }
+    }
+
+    fn sampler_for(&mut self, write_bytes: usize) -> &mut Sampler {
+        if write_bytes < SAMPLE_BYTES_MIN { &mut self.small_writes } else { &mut self.large_writes }
     }
 
     /// Adds a write to the stream, and returns its compressed record.
@@ -124,11 +139,13 @@ struct Sampler {
 }
 
 impl Sampler {
-    /// Whether to compress a write of this length. If not, it shortens the pause.
-    fn admits(&mut self, bytes: usize) -> bool {
-        let is_paused = self.pause_bytes > 0;
+    fn is_paused(&self) -> bool {
+        self.pause_bytes > 0
+    }
+
+    /// Shortens the pause by a write that is left as it is.
+    fn skip(&mut self, bytes: usize) {
         self.pause_bytes = self.pause_bytes.saturating_sub(bytes);
-        !is_paused
     }
 
     /// Counts a compressed write.

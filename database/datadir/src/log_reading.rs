@@ -1,4 +1,7 @@
 //! Reads a member's log without changing it, also if it is damaged.
+//!
+//! The log is first read as a whole, with the checks of an opening. If that meets damage, it is
+//! read again for its *remains*: the records that are still sound, perhaps with gaps between them.
 
 use std::fs;
 use std::io;
@@ -42,9 +45,11 @@ pub fn read_log(data_dir: &Path) -> Result<ReadLog, StartError> {
     let mut retries = ReadRetries::default();
     loop {
         let read = read_log_in(data_dir, DiskDirectory::open)?;
-        match &read.damage {
-            Some(error @ LogError::Io { .. }) if retries.should_retry(error) => {}
-            _ => return Ok(read),
+        let Some(error @ LogError::Io { .. }) = &read.damage else { return Ok(read) };
+        // This call also makes the pause before the next attempt.
+        let tries_again = retries.should_retry(error);
+        if !tries_again {
+            return Ok(read);
         }
     }
 }

@@ -1,4 +1,9 @@
 //! Opens a member's data directory, after [its checks](crate::check).
+//!
+//! The steps are: open the store, replace the log if the checks have prepared a new one, open the
+//! log, create or complete the directory's identity, and apply the committed entries that the store
+//! lacks. The *placeholder* is a file where etcd has its database, for scripts that look for that
+//! (`placeholder.rs`).
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -70,8 +75,11 @@ pub fn open(
     let store = config.data_dir.join("member").join("store");
     let attempt = || {
         let on_commit = Arc::clone(&on_commit);
-        open_checked(config, Checked::of(config, false)?, move |took| on_commit(took))
+        let is_forced = false;
+        open_checked(config, Checked::of(config, is_forced)?, move |took| on_commit(took))
     };
+    // A read error may pass, so the attempt is repeated. After damage there is one last attempt, if
+    // some tables of the store could be restored.
     let mut retries = ReadRetries::default();
     loop {
         match attempt() {
@@ -100,8 +108,8 @@ pub(crate) fn open_checked(
     let directory = config.data_dir.join("member");
     let log_path = directory.join("wal");
     let store_path = directory.join("store");
-    let locked = match log.directory.take() {
-        Some(locked) => locked,
+    let log_directory = match log.directory.take() {
+        Some(already_locked) => already_locked,
         None => Arc::new(DiskDirectory::open(&log_path)?),
     };
 
@@ -120,14 +128,15 @@ pub(crate) fn open_checked(
         if lives.guard.condition != Condition::Sound {
             condition::write(&directory, lives.guard.condition)?;
         }
-        log = replace_log(&locked, new_log)?;
+        log = replace_log(&log_directory, new_log)?;
     }
-    let (log, saved) = open_log(locked, log)?;
+    let (log, saved) = open_log(log_directory, log)?;
     let former_records = replaced_after.unwrap_or(records_of(&log));
 
-    // Only the first released version did not save the members. It refuses the placeholder, so that
-    // is postponed while the member can still return to it.
-    if identity.is_some() && !membership::exists_in(&directory) {
+    // Only the first released version did not save the members. It refuses a directory with the
+    // placeholder, which is therefore postponed while the member can still return to that version.
+    let is_from_first_release = identity.is_some() && !membership::exists_in(&directory);
+    if is_from_first_release {
         placeholder::postpone(&directory)?;
     }
     let id = match identity {
@@ -139,12 +148,13 @@ pub(crate) fn open_checked(
         }
     };
 
-    // The note of an orderly stop counts only if the log has not changed since.
+    // An orderly stop notes the number of records. That counts only if the log still has as many.
     let stopped_at = lives.stopped_at.filter(|records| *records == records_of(&log));
     crate::outcomes::recall(&mut replica, &directory, &saved, stopped_at);
     let replayed = replay(&mut replica, &saved, records_of(&log), &lives);
     let may_be_behind = replayed.map_err(|error| damage_or(error, &views, &store_path))?;
-    if replica.cluster().level > Level::FIRST || !placeholder::is_postponed(&directory) {
+    let is_past_first_release = replica.cluster().level > Level::FIRST;
+    if is_past_first_release || !placeholder::is_postponed(&directory) {
         placeholder::create(&directory)?;
     }
     let boot = replica.start_state().map_err(|error| damage_or(error, &views, &store_path))?;

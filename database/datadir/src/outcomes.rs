@@ -5,7 +5,8 @@
 //! member needs them only if its store is damaged after a crash, so it starts without them too.
 //!
 //! A member is an *only copy* if it has keys that no other member has. Only such a member syncs the
-//! files.
+//! files. It does so at the first save that comes `SYNC_AFTER` or more after an unsynced write, and
+//! turns to the other file only then. Any other member turns after each write.
 
 use std::fs;
 use std::io;
@@ -90,6 +91,7 @@ pub struct OutcomesFile {
     written: Mutex<Written>,
 }
 
+/// What has been written to the files so far.
 struct Written {
     /// The sequence number of the newest file.
     sequence: u64,
@@ -112,7 +114,7 @@ impl OutcomesFile {
         let found = Saved::newest(directory);
         let written = Written {
             sequence: found.as_ref().map_or(0, |(_, saved)| saved.sequence),
-            slot: found.map_or(0, |(slot, _)| 1 - slot),
+            slot: found.map_or(0, |(slot, _)| other_slot(slot)),
             content: Vec::new(),
             unsynced_since: None,
             has_synced_names: [false; 2],
@@ -201,20 +203,31 @@ impl OutcomesFile {
             written.content = content;
         }
         if is_sync_due {
-            file.sync_data()?;
-            if !written.has_synced_names[written.slot] {
-                fs::File::open(&self.directory)?.sync_all()?;
-                written.has_synced_names[written.slot] = true;
-            }
-            written.unsynced_since = None;
+            self.sync(&file, written)?;
         } else if self.is_only_copy.load(Ordering::Acquire) {
             written.unsynced_since.get_or_insert_with(Instant::now);
         }
-        if written.unsynced_since.is_none() {
-            written.slot = 1 - written.slot;
+        let awaits_sync = written.unsynced_since.is_some();
+        if !awaits_sync {
+            written.slot = other_slot(written.slot);
         }
         Ok(())
     }
+
+    /// Syncs `file`, which is the one at `written.slot`. Its first sync makes its name durable too.
+    fn sync(&self, file: &fs::File, written: &mut Written) -> io::Result<()> {
+        file.sync_data()?;
+        if !written.has_synced_names[written.slot] {
+            fs::File::open(&self.directory)?.sync_all()?;
+            written.has_synced_names[written.slot] = true;
+        }
+        written.unsynced_since = None;
+        Ok(())
+    }
+}
+
+fn other_slot(slot: usize) -> usize {
+    1 - slot
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -6,6 +6,10 @@
 //! large sync is not padded. Versions before 0.1.3 refuse a padded record. So a member pads only
 //! once its store has a format that those versions refuse anyway.
 //!
+//! For example, a sync of 3,000 bytes leaves 1,096 of a new block's 4,096 bytes as *room*. The next
+//! sync of that size would write this block and the following one. If the room is filled with
+//! padding, it writes only the following one.
+//!
 //! ```text
 //! padded record = ff · length of the write (4, little-endian) · write · zeros
 //! ```

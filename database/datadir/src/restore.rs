@@ -151,37 +151,34 @@ fn create(
     let engine = new_member::open_engine(fresh)?;
     let me = NodeId(config.member_id);
     let members = config.listed().into_keys().collect();
+    // With as many copies as members, every member holds every key anyway.
     let divides = (1..config.members.len()).contains(&(plan.copies as usize));
+
     // If the new cluster is to be divided, the snapshot of a divided keyspace is sampled first, so
     // that only this member's part is restored. Any other file is restored whole, and divided
     // afterwards.
     let mut division = None;
-    let mut founding = match source {
-        Source::Etcd(file) => {
-            let importing = file.begin_import(engine, notes)?;
-            file.import_keys(importing, 0, &mut |_| ControlFlow::Continue(()))?
+    if let Source::Synod(snapshot) = &*source
+        && snapshot.is_divided
+    {
+        if divides {
+            division = Division::new(&snapshot.sample()?, &members, plan.copies);
+        } else if plan.copies == 0 {
+            notes.push(ALL_KEYS.to_owned());
         }
-        Source::Synod(snapshot) => {
-            if snapshot.is_divided && divides {
-                division = Division::new(&snapshot.sample()?, &members, plan.copies);
-            } else if snapshot.is_divided && plan.copies == 0 {
-                notes.push(ALL_KEYS.to_owned());
-            }
-            snapshot.restore(engine, fresh, division.as_ref().map(|division| (division, me)))?
-        }
-    };
+    }
+    let part = division.as_ref().map(|division| (division, me));
+    let mut founding = source.fill(engine, fresh, part, notes)?;
+
+    // Members that add different later changes get different cluster ids.
     let distinction = later(&mut founding)?;
     let config = &MemberConfig { cluster_id: config.cluster_id ^ distinction, ..config.clone() };
     // This comes before the store is sampled. Members may have kept different parts of the history
     // that this drops, and all must get the same sample.
-    if let amount @ 1.. = plan.bump_revision {
-        founding.bump_revision(amount).map_err(|error| match error {
-            StoreError::Snapshot(_) => StartError::Config(format!(
-                "--bump-revision {amount} is too large: revisions stay below 2^62"
-            )),
-            error => StartError::Store(error),
-        })?;
+    if plan.bump_revision > 0 {
+        bump_revision(&mut founding, plan.bump_revision)?;
     }
+
     let has_all_keys = division.is_none();
     if divides && has_all_keys {
         division = Division::new(&founding.sample().map_err(StartError::Store)?, &members, plan.copies);
@@ -202,8 +199,37 @@ fn create(
     Ok(restored)
 }
 
+fn bump_revision(founding: &mut Founding<FjallKv>, amount: u64) -> Result<(), StartError> {
+    founding.bump_revision(amount).map_err(|error| match error {
+        StoreError::Snapshot(_) => {
+            StartError::Config(format!("--bump-revision {amount} is too large: revisions stay below 2^62"))
+        }
+        error => StartError::Store(error),
+    })
+}
+
 /// The file from which a member is restored.
 enum Source {
     Synod(Box<SnapshotFile>),
     Etcd(EtcdFile),
+}
+
+impl Source {
+    /// Fills the empty engine in `fresh`. Of a snapshot, it takes only a member's `part` if one is
+    /// given. The result is a store that has yet to get its new cluster.
+    fn fill(
+        &mut self,
+        engine: FjallKv,
+        fresh: &Path,
+        part: Option<(&Division, NodeId)>,
+        notes: &mut Vec<String>,
+    ) -> Result<Founding<FjallKv>, RestoreError> {
+        match self {
+            Source::Etcd(file) => {
+                let importing = file.begin_import(engine, notes)?;
+                file.import_keys(importing, 0, &mut |_| ControlFlow::Continue(()))
+            }
+            Source::Synod(snapshot) => snapshot.restore(engine, fresh, part),
+        }
+    }
 }

@@ -3,6 +3,10 @@
 //! [`Salvaged`] copies the readable part of a view. [`salvage_offline`] works on the directory of a
 //! stopped member: it opens what is left of the store in a scratch directory, applies the log to
 //! that, and writes a snapshot.
+//!
+//! It also uses the member's small files, as far as they can be read. `Membership` names the
+//! founders. `LivesRecord` notes an entry that is known as committed, and how far the log has
+//! reached.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -131,21 +135,8 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
     let lives = LivesRecord::directory_id(&member).and_then(|id| LivesRecord::read(&member, id).ok());
     let lives = lives.unwrap_or_default();
 
-    let mut open = |name, keeps_blocks| {
-        SoundParts::open(&store, &scratch.path().join(name), keeps_blocks, &mut log, &founders, &lives)
-    };
-    let mut parts = open("store", true)?;
-    if !parts.knows_position && parts.has_lost_one_flush {
-        // The broken table was the newest one, so the log may still have all its changes. The
-        // second attempt leaves the whole table out, which gives an older state of the store.
-        if let Ok(older) = open("older", false)
-            && older.has_whole_log
-            && older.has_lost_one_flush
-        {
-            parts = older;
-        }
-    }
-    let SoundParts { engine, writes, has_whole_log, mut left_out, .. } = parts;
+    let SoundParts { engine, writes, has_whole_log, mut left_out, .. } =
+        SoundParts::open_best(&store, scratch.path(), &mut log, &founders, &lives)?;
 
     let mut replica = Replica::open(ReplicaConfig::new(NodeId(me), founders), engine)?;
     if replica.is_divided() {
@@ -162,28 +153,9 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
         LogEnd::Committed => lives.committed,
         LogEnd::Last => last_entry(&writes).unwrap_or(lives.committed),
     };
-    let unapplied = replica.replay_last_copy(&writes, through)?;
-    if !has_whole_log {
-        left_out.push(format!("any changes after revision {}", replica.view().revision()));
-    }
-    let has_reached_it = unapplied == 0 && replica.point().index >= through.index;
-    // This replay has nothing left to apply. It only finds out whether the log has further changes.
-    if has_reached_it && replica.replay(&writes, through).may_be_behind {
-        left_out.push(format!(
-            "the changes after revision {} at the end of the log, which may or may not have been \
-             acknowledged. If no other member has a newer log, add --whole-log to apply them",
-            replica.view().revision()
-        ));
-    }
+    left_out.extend(apply_log(&mut replica, &writes, through, has_whole_log)?);
     if replica.move_state().phase.passes_reads_on() {
         return refused(data_dir, "its copy of etcd is incomplete or stale: take a snapshot of etcd");
-    }
-    if unapplied > 0 {
-        let revision = replica.view().revision();
-        left_out.push(format!(
-            "all changes after revision {revision} ({unapplied} in the log), because the outcome of the first \
-             depends on lost data"
-        ));
     }
 
     let salvaged = Salvaged::of(&replica.view(), scratch.path())?;
@@ -196,6 +168,46 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
     let revision = salvaged.view().revision();
     let keys = salvaged.view().range(&all)?.count as u64;
     Ok(SalvageReport { revision, keys, left_out: [salvaged.left_out.clone(), left_out].concat() })
+}
+
+/// Applies the log up to the entry `through`, as far as that is possible. Returns descriptions of
+/// the changes that are left out.
+fn apply_log(
+    replica: &mut Replica<FjallKv>,
+    writes: &[Write],
+    through: EntryId,
+    has_whole_log: bool,
+) -> Result<Vec<String>, StoreError> {
+    let mut left_out = Vec::new();
+    let unapplied = replica.replay_last_copy(writes, through)?;
+    if !has_whole_log {
+        left_out.push(format!("any changes after revision {}", replica.view().revision()));
+    }
+    let has_reached_it = unapplied == 0 && replica.point().index >= through.index;
+    // This replay has nothing left to apply. It only finds out whether the log has further changes.
+    if has_reached_it && replica.replay(writes, through).may_be_behind {
+        left_out.push(format!(
+            "the changes after revision {} at the end of the log, which may or may not have been \
+             acknowledged. If no other member has a newer log, add --whole-log to apply them",
+            replica.view().revision()
+        ));
+    }
+    if unapplied > 0 {
+        let revision = replica.view().revision();
+        left_out.push(format!(
+            "all changes after revision {revision} ({unapplied} in the log), because the outcome of the first \
+             depends on lost data"
+        ));
+    }
+    Ok(left_out)
+}
+
+/// What becomes of the tables that are broken.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BrokenTables {
+    KeepSoundBlocks,
+    /// The caller expects their changes from the log.
+    LeaveOut,
 }
 
 /// What can be read of a store, and of the log that follows it.
@@ -214,18 +226,46 @@ struct SoundParts {
 }
 
 impl SoundParts {
-    /// Opens a store in `scratch`, and records all its damage. If it `keeps_blocks`, it uses the
-    /// sound blocks of broken tables. Otherwise it leaves these tables out, and the caller expects
-    /// their changes from the log.
+    /// Opens the store at `path` in a directory below `scratch`. It keeps the sound blocks of
+    /// broken tables, unless it can apply the log only without these tables.
+    fn open_best(
+        path: &Path,
+        scratch: &Path,
+        log: &mut ReadLog,
+        founders: &Configuration,
+        lives: &LivesRecord,
+    ) -> Result<SoundParts, StartError> {
+        let parts = SoundParts::open(
+            path,
+            &scratch.join("store"),
+            BrokenTables::KeepSoundBlocks,
+            log,
+            founders,
+            lives,
+        )?;
+        if parts.knows_position || !parts.has_lost_one_flush {
+            return Ok(parts);
+        }
+        // The broken table was the newest one, so the log may still have all its changes. The
+        // second attempt leaves the whole table out, which gives an older state of the store.
+        match SoundParts::open(path, &scratch.join("older"), BrokenTables::LeaveOut, log, founders, lives) {
+            Ok(older) if older.has_whole_log && older.has_lost_one_flush => Ok(older),
+            _ => Ok(parts),
+        }
+    }
+
+    /// Opens the store at `path` in `scratch`, and records all its damage. Then it finds the writes
+    /// of the log that can be applied to it.
     fn open(
         path: &Path,
         scratch: &Path,
-        keeps_blocks: bool,
+        broken_tables: BrokenTables,
         log: &mut ReadLog,
         founders: &Configuration,
         lives: &LivesRecord,
     ) -> Result<SoundParts, StartError> {
         let unusable = |source| StartError::Engine { path: path.to_owned(), source };
+        let keeps_blocks = broken_tables == BrokenTables::KeepSoundBlocks;
         let Remains { engine, tables, are_flushes, lost, .. } =
             Remains::open(path, scratch, keeps_blocks).map_err(unusable)?;
         let mut store = Store::open_remains(engine)?;

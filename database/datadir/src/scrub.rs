@@ -22,37 +22,54 @@ static ZEROS: [u8; 4096] = [0; 4096];
 /// go on. Returns the damaged ones.
 pub fn damaged_files(data_dir: &Path, mut pace: impl FnMut(u64) -> bool) -> Vec<PathBuf> {
     let member = data_dir.join("member");
-    let segments = fs::read_dir(member.join("wal")).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut segments = Vec::from_iter(segments.filter(|path| is_segment(path)));
-    // A segment must reach up to the next one, so they are read from the newest to the oldest.
-    segments.sort_unstable_by(|one, other| other.cmp(one));
+    // A segment must reach up to the next one, so that one is read first.
+    let segments = segments_from_newest(&member.join("wal"));
 
-    // A file that is being written looks damaged, but not twice at one place. So such damage is
-    // checked a second time.
+    // A file that is just being replaced may look damaged, so each finding is checked again.
     let mut damaged = damaged_small_files(&member.join("store"));
     damaged.retain(|path| damaged_small_files(&member.join("store")).contains(path));
     let others = OTHER_FILES.iter().map(|name| member.join(name));
     damaged.extend(others.filter(|path| read_error_of(path).is_some()));
 
     let mut buffer = Vec::new();
-    // The first record of the following segment, unless that is damaged.
+    // The first record of the following segment, up to which the present one must reach. It is
+    // `None` before any segment in use has been read, and after a damaged header.
     let mut next = None;
     for path in CHECKED_FILES.iter().map(|name| member.join(name)).chain(segments) {
         let (bytes, has_failed) = read_from_disk_into(&path, &mut buffer);
-        let place = find_damage(&path, bytes, next);
-        let is_still_there = || find_damage(&path, &read_from_disk(&path).unwrap_or_default(), next) == place;
+        let offset = find_damage(&path, bytes, next);
         let is_unreadable = has_failed && read_error_of(&path).is_some();
-        if is_unreadable || (place.is_some() && is_still_there() && path.exists()) {
+        let is_damaged = is_unreadable || offset.is_some_and(|offset| is_still_damaged(&path, offset, next));
+        if is_damaged {
             damaged.push(path.clone());
-            next = None;
         }
-        let header = SegmentHeader::decode(bytes).ok().filter(|header| is_own(&path, header));
-        next = header.map(|header| header.first).or(next);
-        if !pace(bytes.len() as u64) {
+
+        match SegmentHeader::decode(bytes) {
+            Ok(header) if is_own(&path, &header) => next = Some(header.first),
+            _ if is_damaged => next = None,
+            _ => {}
+        }
+        let goes_on = pace(bytes.len() as u64);
+        if !goes_on {
             break;
         }
     }
     damaged
+}
+
+/// The segments in the log's directory, from the newest to the oldest. Errors of the listing are
+/// ignored.
+fn segments_from_newest(directory: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut segments = Vec::from_iter(files.filter(|path| is_segment(path)));
+    segments.sort_unstable_by(|one, other| other.cmp(one));
+    segments
+}
+
+/// Reads a file again. One that is being written looks damaged, but not twice at one `offset`. One
+/// that does not exist is not damaged.
+fn is_still_damaged(path: &Path, offset: u64, next: Option<RecordNumber>) -> bool {
+    find_damage(path, &read_from_disk(path).unwrap_or_default(), next) == Some(offset) && path.exists()
 }
 
 fn is_segment(path: &Path) -> bool {

@@ -66,40 +66,61 @@ pub fn write<S: Reader, E: From<StoreError>>(
     mut pages: Option<impl FnMut() -> Result<Option<Bytes>, E>>,
     mut write: impl FnMut(Bytes) -> bool,
 ) -> Result<(), E> {
-    let mut digest = digest::Context::new(&digest::SHA256);
-    let mut bytes = 0;
+    let mut encoder = Encoder::new(if pages.is_some() { DIVIDED_HEADER } else { HEADER });
+    let read_chunk = if pages.is_some() { View::shared_chunk } else { View::snapshot_chunk };
+
     let mut cursor = Some(SnapshotCursor::default());
-    let header = if pages.is_some() { DIVIDED_HEADER } else { HEADER };
-    let mut piece = header.to_vec();
-    loop {
-        // The chunks of the view come first, and then the pages.
-        let chunk = match (cursor.take(), &mut pages) {
-            (Some(at), pages) => {
-                let read = if pages.is_some() { View::shared_chunk } else { View::snapshot_chunk };
-                let chunk = read(view, &at, CHUNK_BYTES)?;
-                cursor = chunk.next;
-                Some(chunk.bytes)
-            }
-            (None, Some(pages)) => pages()?,
-            (None, None) => None,
-        };
-        let Some(chunk) = chunk else { break };
-        let length = u32::try_from(chunk.len());
-        let length = length.map_err(|_| StoreError::Snapshot("an entry is too large".to_owned()))?;
-        piece.extend_from_slice(&length.to_le_bytes());
-        piece.extend_from_slice(&chunk);
-        bytes += piece.len() as u64;
-        digest.update(&piece);
-        if !write(std::mem::take(&mut piece).into()) {
+    while let Some(at) = cursor {
+        let chunk = read_chunk(view, &at, CHUNK_BYTES)?;
+        cursor = chunk.next;
+        if !write(encoder.piece(&chunk.bytes)?) {
             return Ok(());
         }
     }
-
-    piece.resize(padding_bytes(bytes) as usize, 0);
-    digest.update(&piece);
-    piece.extend_from_slice(digest.finish().as_ref());
-    write(piece.into());
+    if let Some(next_page) = &mut pages {
+        while let Some(page) = next_page()? {
+            if !write(encoder.piece(&page)?) {
+                return Ok(());
+            }
+        }
+    }
+    write(encoder.last_piece());
     Ok(())
+}
+
+/// Makes the pieces of a snapshot file, and sums them up for its end.
+struct Encoder {
+    /// The file's header until the first piece has taken it, and empty afterwards.
+    header: Vec<u8>,
+    /// The length of all pieces so far.
+    bytes: u64,
+    digest: digest::Context,
+}
+
+impl Encoder {
+    fn new(header: &[u8]) -> Encoder {
+        Encoder { header: header.to_vec(), bytes: 0, digest: digest::Context::new(&digest::SHA256) }
+    }
+
+    /// A chunk or a page after its length. The first piece begins with the header.
+    fn piece(&mut self, chunk: &[u8]) -> Result<Bytes, StoreError> {
+        let length = u32::try_from(chunk.len());
+        let length = length.map_err(|_| StoreError::Snapshot("an entry is too large".to_owned()))?;
+        let mut piece = std::mem::take(&mut self.header);
+        piece.extend_from_slice(&length.to_le_bytes());
+        piece.extend_from_slice(chunk);
+        self.bytes += piece.len() as u64;
+        self.digest.update(&piece);
+        Ok(piece.into())
+    }
+
+    /// The zeros and the digest.
+    fn last_piece(mut self) -> Bytes {
+        let mut piece = vec![0_u8; padding_bytes(self.bytes) as usize];
+        self.digest.update(&piece);
+        piece.extend_from_slice(self.digest.finish().as_ref());
+        piece.into()
+    }
 }
 
 /// Reads all that a snapshot of the whole view would have, to find out whether one can be taken.

@@ -1,4 +1,9 @@
 //! The workloads of a benchmark, and the clients that run them.
+//!
+//! A run may *record* a history for a checker. Its requests are then made as a `Request` of the
+//! checker's model, with unique values, and are converted into a `Call` of the API. Unrecorded puts
+//! and gets skip the model and ignore their responses, which saves CPU time. Lists and leases are
+//! never recorded.
 
 use bytes::Bytes;
 use clap::ValueEnum;
@@ -106,45 +111,25 @@ impl Client {
 
     /// The next request. [`Client::complete`] takes its response.
     pub fn next_call(&mut self) -> Call {
-        // The number of a key, whereas `self.number` is that of the client.
-        let number = self.choose();
-        let Load { workload, ref keys, reads_percent, clients, ref history, .. } = self.load;
-        let generator = &mut self.generator;
-        let is_get = matches!(workload, Workload::Get | Workload::GetSerializable)
-            || workload == Workload::Mixed && generator.rng.percent(reads_percent);
-        let serializable = workload == Workload::GetSerializable;
-
-        let request = match workload {
-            Workload::Lease => return self.lease(),
-            Workload::List => return Call::Range(convert::range(&keys.span(number, keys.per_range))),
-            Workload::Requests => generator.request(number, reads_percent),
-            Workload::Cas if history.is_some() => {
-                let value = generator.new_value();
-                generator.swap(&keys.key(number), value)
+        let key_number = self.choose_key();
+        let reads_percent = self.load.reads_percent;
+        match self.load.workload {
+            Workload::Put | Workload::Watch => self.put(key_number),
+            Workload::Get | Workload::GetSerializable => self.get(key_number),
+            Workload::Mixed => {
+                let is_get = self.generator.rng.percent(reads_percent);
+                if is_get { self.get(key_number) } else { self.put(key_number) }
             }
-            // Each client swaps its own keys, so that only keys of an earlier run make a swap fail.
-            Workload::Cas => {
-                generator.swap(&keys.key(number - number % clients + self.number), self.values.take())
+            Workload::Cas => self.swap(key_number),
+            Workload::Requests => {
+                let request = self.generator.request(key_number, reads_percent);
+                self.track(request)
             }
-            _ if history.is_some() && is_get => Request::get(keys.key(number)),
-            _ if history.is_some() => generator.put(&keys.key(number)),
-            // Unrecorded puts and gets skip the model and their responses, which saves CPU time.
-            _ if is_get => {
-                return Call::Range(RangeRequest {
-                    key: keys.key(number).into(),
-                    serializable,
-                    ..Default::default()
-                });
+            Workload::List => {
+                let keys = &self.load.keys;
+                Call::Range(convert::range(&keys.span(key_number, keys.per_range)))
             }
-            _ => return Call::put(keys.key(number), self.values.take()),
-        };
-
-        if let Some(history) = &mut self.load.history {
-            history.invoke(self.number, &request);
-        }
-        match Call::of(self.pending.insert(request)) {
-            Call::Range(range) => Call::Range(RangeRequest { serializable, ..range }),
-            call => call,
+            Workload::Lease => self.grant_or_revoke(),
         }
     }
 
@@ -172,8 +157,54 @@ impl Client {
         parsed.map(drop)
     }
 
+    fn put(&mut self, key_number: u64) -> Call {
+        let key = self.load.keys.key(key_number);
+        if self.load.history.is_none() {
+            return Call::put(key, self.values.take());
+        }
+        let request = self.generator.put(&key);
+        self.track(request)
+    }
+
+    fn get(&mut self, key_number: u64) -> Call {
+        let key = self.load.keys.key(key_number);
+        if self.load.history.is_none() {
+            let serializable = self.load.workload == Workload::GetSerializable;
+            return Call::Range(RangeRequest { key: key.into(), serializable, ..Default::default() });
+        }
+        self.track(Request::get(key))
+    }
+
+    /// A compare-and-swap. It is tracked even without a history, because the generator learns the
+    /// key's revision from the answer.
+    fn swap(&mut self, key_number: u64) -> Call {
+        let request = if self.load.history.is_some() {
+            let value = self.generator.new_value();
+            self.generator.swap(&self.load.keys.key(key_number), value)
+        } else {
+            // Each client swaps its own keys, so that only keys of an earlier run make a swap fail.
+            // With four clients, client 1 has the keys 1, 5, 9 and so on.
+            let own_number = key_number - key_number % self.load.clients + self.number;
+            self.generator.swap(&self.load.keys.key(own_number), self.values.take())
+        };
+        self.track(request)
+    }
+
+    /// Notes a request of the model as pending, also in the history if there is one, and returns
+    /// its call.
+    fn track(&mut self, request: Request) -> Call {
+        if let Some(history) = &mut self.load.history {
+            history.invoke(self.number, &request);
+        }
+        let serializable = self.load.workload == Workload::GetSerializable;
+        match Call::of(self.pending.insert(request)) {
+            Call::Range(range) => Call::Range(RangeRequest { serializable, ..range }),
+            call => call,
+        }
+    }
+
     /// Grants a lease, or revokes the one that the last call has granted.
-    fn lease(&mut self) -> Call {
+    fn grant_or_revoke(&mut self) -> Call {
         self.is_granting = self.lease.is_none();
         match self.lease.take() {
             Some(id) => Call::Revoke(LeaseRevokeRequest { id }),
@@ -182,7 +213,7 @@ impl Client {
     }
 
     /// The number of the next key.
-    fn choose(&mut self) -> u64 {
+    fn choose_key(&mut self) -> u64 {
         /// The number of different fractions that a skewed choice draws from.
         const STEPS: u64 = 1 << 31;
         let keys = self.load.keys.count;

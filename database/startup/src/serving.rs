@@ -98,9 +98,8 @@ impl Threads {
     }
 
     fn of(here: usize, members: usize, cores: NonZeroUsize, wanted: Option<NonZeroUsize>) -> Threads {
-        // One thread for two cores, for a member that has peers.
-        let for_some = NonZeroUsize::new(cores.get().div_ceil(2)).unwrap_or(NonZeroUsize::MIN);
-        let all = wanted.unwrap_or(if members > 1 { for_some } else { cores });
+        let half_of_cores = NonZeroUsize::new(cores.get().div_ceil(2)).unwrap_or(NonZeroUsize::MIN);
+        let all = wanted.unwrap_or(if members > 1 { half_of_cores } else { cores });
         // Several members in one process share the runtime's threads. A single one starts its own.
         match here {
             1 => Threads { runtime: NonZeroUsize::MIN, member: all, here },
@@ -172,6 +171,7 @@ async fn try_start(
         wal_dir::link(&config.data_dir, directory)?;
     }
     let mut options = options(config)?;
+    // The limit on open files may allow fewer connections and threads than are wanted.
     let wanted =
         Share { connections: options.edge.limits.connections_max, threads: threads.member, spare_files: 0 };
     let share = wanted.within(file_limit::raise_limit(), threads.here)?;
@@ -185,6 +185,24 @@ async fn try_start(
         metrics.measure_rpcs();
     }
 
+    let member = member_options(config, threads, share.spare_files, &metrics)?;
+    let mut listeners = sockets::for_clients(config)?;
+    listeners.extend(listener);
+    let running = Running::start_with_options(options, member, listeners, metrics).await;
+    if running.is_ok() {
+        force::note_start(config);
+    }
+    Ok(running)
+}
+
+/// The member's options beside its `MemberConfig`. This opens the audit log. `spare_files` is the
+/// number of files that connections and threads leave for the store.
+fn member_options(
+    config: &ServeConfig,
+    threads: Threads,
+    spare_files: usize,
+    metrics: &Metrics,
+) -> Result<MemberOptions, Failure> {
     let mut member = MemberOptions::default();
     member.peer_tls = peer_options(config)?;
     member.zone.clone_from(&config.zone);
@@ -196,23 +214,16 @@ async fn try_start(
     let (pinned_bytes, version_bytes) = memory::divide(config.cache_bytes, threads.here);
     member.pinned_bytes = Some(pinned_bytes);
     member.version_cache_bytes = Some(version_bytes);
-    member.spare_files = share.spare_files;
+    member.spare_files = spare_files;
     member.follow = follow::options(config)?;
     member.kerberos = kerberos(config)?;
     member.slow_request = Some(config.slow_request);
     member.slow_apply = Some(config.slow_apply);
-    member.audit_log = audit::open(config, &metrics)?;
+    member.audit_log = audit::open(config, metrics)?;
     member.revision_times = config.revision_times;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);
-
-    let mut listeners = sockets::for_clients(config)?;
-    listeners.extend(listener);
-    let running = Running::start_with_options(options, member, listeners, metrics).await;
-    if running.is_ok() {
-        force::note_start(config);
-    }
-    Ok(running)
+    Ok(member)
 }
 
 /// Starts several members at once. If one fails, the others are stopped.

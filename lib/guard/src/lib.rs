@@ -159,6 +159,12 @@ pub enum Meeting {
 
 /// The guard of one life of a node. Its driver saves [`Guard::unsaved`] after the start and after
 /// each meeting, and sends no greeting before the first of these is durable.
+///
+/// A peer is *accepted*, or *met*, when its greeting fits. Its messages are *admitted* once the
+/// ledger with that sighting is saved, and this node is *let in*. A node that began on an empty
+/// disk is let in when it has accepted a peer and awaits no other, or if it is the only member. Any
+/// other node is let in from its start. Each change raises the ledger's *revision*, by which the
+/// guard knows what is saved.
 #[derive(Clone, Debug)]
 pub struct Guard {
     options: Options,
@@ -198,27 +204,7 @@ impl Guard {
             let generation = if options.takes_over && is_empty { start.seconds } else { 0 };
             Ledger::new(Identity::new(start.life, generation), is_empty)
         });
-        // The refusal of an earlier life is dropped if this life may take over in spite of it.
-        match ledger.refusal.take() {
-            Some(Refusal::EmptyDisk(_) | Refusal::OldCopy(_)) if options.takes_over => {}
-            // The peer that refused the empty disk may be left from an earlier group. So the node
-            // starts, and waits to ask that peer again (`awaited`).
-            Some(refusal @ Refusal::EmptyDisk(_)) => ledger.refusal = Some(refusal),
-            Some(Refusal::Replaced(_)) if options.takes_over && options.reclaims => {}
-            Some(refusal) => return Err(refusal),
-            None => {}
-        }
-        if let Some(saved) = &ledger.own.members
-            && let Some(given) = &options.members
-            && saved != given
-            && !ledger.is_new
-            && !options.flaws.any_members
-        {
-            return Err(Refusal::OtherMembers { saved: saved.clone(), given: given.clone() });
-        }
-        if start.records < ledger.records {
-            return Err(Refusal::ShortLog { noted: ledger.records, found: start.records });
-        }
+        Guard::check_start(&mut ledger, options, start)?;
 
         ledger.records = start.records;
         ledger.own.members = options.members.clone().or(ledger.own.members);
@@ -241,6 +227,33 @@ impl Guard {
             stopped: None,
             me,
         })
+    }
+
+    /// Refuses a start that the ledger rules out: by the refusal of an earlier life, by another
+    /// list of members, or by a longer log.
+    fn check_start(ledger: &mut Ledger, options: &Options, start: Start) -> Result<(), Refusal> {
+        // The refusal of an earlier life is dropped if this life may take over in spite of it.
+        match ledger.refusal.take() {
+            Some(Refusal::EmptyDisk(_) | Refusal::OldCopy(_)) if options.takes_over => {}
+            // The peer that refused the empty disk may be left from an earlier group. So the node
+            // starts, and waits to ask that peer again (`awaited`).
+            Some(refusal @ Refusal::EmptyDisk(_)) => ledger.refusal = Some(refusal),
+            Some(Refusal::Replaced(_)) if options.takes_over && options.reclaims => {}
+            Some(refusal) => return Err(refusal),
+            None => {}
+        }
+        if let Some(saved) = &ledger.own.members
+            && let Some(given) = &options.members
+            && saved != given
+            && !ledger.is_new
+            && !options.flaws.any_members
+        {
+            return Err(Refusal::OtherMembers { saved: saved.clone(), given: given.clone() });
+        }
+        if start.records < ledger.records {
+            return Err(Refusal::ShortLog { noted: ledger.records, found: start.records });
+        }
+        Ok(())
     }
 
     /// The greeting for a peer.
@@ -278,54 +291,62 @@ impl Guard {
             return self.conflict(peer, Conflict::Members(list.clone()));
         }
         let seen = peers.get(&peer);
-        // Both are false unless a flaw is switched on.
+        // The next two are false unless a flaw is switched on.
         let trusts_own = if *is_new { flaws.empty_disk_votes } else { flaws.foreign_disk_votes };
         let trusts_theirs = flaws.foreign_disk_votes || (flaws.empty_disk_votes && sighting.earlier == 0);
-        // `mine` judges this node's disk, and `theirs` the peer's. Without a sighting, any disk
-        // fits.
-        let mine = receiver.map_or(Fit::Continues, |seen| own.fit(&seen, flaws, trusts_own));
-        let theirs = seen.map_or(Fit::Continues, |seen| sender.fit(seen, flaws, trusts_theirs));
+        // Without a sighting, any disk fits.
+        let own_fit = receiver.map_or(Fit::Continues, |seen| own.fit(&seen, flaws, trusts_own));
+        let peer_fit = seen.map_or(Fit::Continues, |seen| sender.fit(seen, flaws, trusts_theirs));
         // Whether to believe the peer if it reports that this node was replaced. A higher
         // generation alone proves nothing, because all disks of a younger group have one. So this
         // node must know the peer by its present disk, or know no peer at all.
         let is_known = seen.map_or(peers.is_empty(), |seen| seen.disk == sighting.disk);
 
-        match (mine, theirs) {
-            (Fit::Continues, Fit::Continues) => return Ok(self.accept(peer, sighting)),
+        match (own_fit, peer_fit) {
+            (Fit::Continues, Fit::Continues) => Ok(self.accept(peer, sighting)),
             // That peer stops when it gets this node's greeting, or this greeting is an old one.
-            (Fit::Continues, Fit::Old | Fit::Replaced) => return Ok(Meeting::Outdated),
-            (Fit::Continues, Fit::Other) => return self.conflict(peer, Conflict::TheirDisk),
-            // Each of the two knows the other by another disk, so they come from two groups. That
-            // is a conflict, as below.
-            (Fit::Other | Fit::Replaced, Fit::Other | Fit::Replaced) => {}
-            // From here on, this node's own disk does not fit the peer's sighting.
-            _ if self.may_take_over(peer, mine, *receiver, is_known) => {
-                let generation = receiver.map_or(0, |seen| seen.generation).saturating_add(1);
-                self.ledger.own.take_over(self.start.life, generation.max(self.start.seconds));
-                self.ledger.revision += 1;
-                return Ok(Meeting::TookOver);
+            (Fit::Continues, Fit::Old | Fit::Replaced) => Ok(Meeting::Outdated),
+            (Fit::Continues, Fit::Other) => self.conflict(peer, Conflict::TheirDisk),
+            // From here on, this node's own disk does not fit the peer's sighting. If each of the
+            // two knows the other by another disk, they come from two groups.
+            (Fit::Other | Fit::Replaced, Fit::Other | Fit::Replaced) => {
+                self.conflict(peer, Conflict::OwnDisk)
             }
+            _ if self.may_take_over(peer, own_fit, *receiver, is_known) => Ok(self.take_over(*receiver)),
+            (_, Fit::Continues) => self.judge_own_disk(peer, own_fit, is_known),
+            // The peer does not fit either, so it may be the one that is wrong.
+            _ => self.conflict(peer, Conflict::OwnDisk),
+        }
+    }
+
+    /// Decides what follows if the peer's disk fits, but this node's does not and may not take
+    /// over. `is_known` says whether to believe the peer's report of a replacement.
+    fn judge_own_disk(&mut self, peer: NodeId, own_fit: Fit, is_known: bool) -> Result<Meeting, Refusal> {
+        match own_fit {
             // A copy of this disk has displaced this node. The refusal is `Replaced`, because after
             // `OldCopy` it would take over at its next start, and the two would take turns.
-            (Fit::Old, Fit::Continues) if self.options.takes_over => {
-                return self.refuse(Refusal::Replaced(peer));
-            }
-            (Fit::Old, Fit::Continues) => return self.refuse(Refusal::OldCopy(peer)),
+            Fit::Old if self.options.takes_over => self.refuse(Refusal::Replaced(peer)),
+            Fit::Old => self.refuse(Refusal::OldCopy(peer)),
             // An empty disk that does not take over has generation 0. So it can look replaced,
             // although it has only lost its data.
-            (Fit::Other | Fit::Replaced, Fit::Continues) if *is_new && !self.options.takes_over => {
+            Fit::Other | Fit::Replaced if self.ledger.is_new && !self.options.takes_over => {
                 // The next start waits for the peer that the refusal names. If the peer of an
                 // earlier refusal is still awaited, it stays the one that is named.
-                let witness = if self.options.is_unanimous { None } else { self.awaited().next() };
-                return self.refuse(Refusal::EmptyDisk(witness.unwrap_or(peer)));
+                let earlier_refuser = if self.options.is_unanimous { None } else { self.awaited().next() };
+                self.refuse(Refusal::EmptyDisk(earlier_refuser.unwrap_or(peer)))
             }
-            (Fit::Replaced, Fit::Continues) if is_known => {
-                return self.refuse(Refusal::Replaced(peer));
-            }
+            Fit::Replaced if is_known => self.refuse(Refusal::Replaced(peer)),
             // The peer may be the one that is wrong.
-            _ => {}
+            _ => self.conflict(peer, Conflict::OwnDisk),
         }
-        self.conflict(peer, Conflict::OwnDisk)
+    }
+
+    /// Gives this disk a generation above that of `seen`, a peer's sighting of this node.
+    fn take_over(&mut self, seen: Option<Sighting>) -> Meeting {
+        let generation = seen.map_or(0, |seen| seen.generation).saturating_add(1);
+        self.ledger.own.take_over(self.start.life, generation.max(self.start.seconds));
+        self.ledger.revision += 1;
+        Meeting::TookOver
     }
 
     /// Notes the sighting of a peer whose greeting fits. A node on an empty disk is let in as soon
@@ -382,8 +403,9 @@ impl Guard {
         self.conflicts.insert(peer, conflict.clone());
         // The group is made up of the listed members, the peers that were ever accepted, and those
         // in a conflict. All conflicts count against this node, except those about a peer's disk.
-        let own = self.ledger.own.members.iter().flatten();
-        let group: BTreeSet<_> = own.chain(self.ledger.peers.keys()).chain(self.conflicts.keys()).collect();
+        let listed = self.ledger.own.members.iter().flatten();
+        let group: BTreeSet<_> =
+            listed.chain(self.ledger.peers.keys()).chain(self.conflicts.keys()).collect();
         let others = group.into_iter().filter(|node| **node != self.me).count();
         let against = self.conflicts.values().filter(|conflict| **conflict != Conflict::TheirDisk).count();
         // The peers against this node must be a majority of the whole group, which includes it.
@@ -448,14 +470,14 @@ impl Guard {
         let options = &self.options;
         let members = options.members.as_ref();
         // The peer that has refused an earlier life. It is not awaited if it is not on the list.
-        let witness = match refusal {
+        let refuser = match refusal {
             Some(Refusal::EmptyDisk(peer)) if !options.is_unanimous => Some(peer),
             _ => None,
         };
-        let witness = witness.filter(|peer| members.is_none_or(|members| members.contains(peer)));
+        let refuser = refuser.filter(|peer| members.is_none_or(|members| members.contains(peer)));
         let waits = *is_new && self.stopped.is_none() && !options.flaws.empty_disk_votes;
         let founders = if options.is_unanimous { members } else { None };
-        let all = founders.into_iter().flatten().chain(witness).copied();
+        let all = founders.into_iter().flatten().chain(refuser).copied();
         all.filter(move |node| waits && *node != self.me && !peers.contains_key(node))
     }
 }

@@ -6,6 +6,11 @@
 //! drawn evenly from the configured range, as in the paper, but needs only about one timer per
 //! election time.
 //!
+//! **A failure detector may replace these fixed timeouts** (`timing.rs`). Its methods are called
+//! first, and return `false` or `None` if it *has no say*. It also notes when a timer is due
+//! (`set_due`), to measure how late that fires. Apart from this, an idle group may become
+//! *quiescent* and stop its timers, until `wake` starts them again (`quiescence.rs`).
+//!
 //! **A learner forgets a silent leader** after `election_most`, although it starts no election.
 //!
 //! **Term and vote are written before any message of the new term is sent.** The paper requires
@@ -115,15 +120,16 @@ impl Raft {
             };
         }
         if term < self.term {
-            // Requests get `Outdated`, so that their senders learn the newer term.
-            match message {
-                Message::Vote { .. } | Message::ReadRequest { .. } => {}
-                // An answer counts for the election that it names, not for the voter's own term.
-                Message::Voted { .. } => return true,
-                message if message.is_from_leader() => {}
-                _ => return false,
+            // An answer counts for the election that it names, not for the voter's own term.
+            if matches!(message, Message::Voted { .. }) {
+                return true;
             }
-            self.send(from, Message::Outdated { term: self.term }, fx);
+            // Requests get `Outdated`, so that their senders learn the newer term.
+            let is_request = message.is_from_leader()
+                || matches!(message, Message::Vote { .. } | Message::ReadRequest { .. });
+            if is_request {
+                self.send(from, Message::Outdated { term: self.term }, fx);
+            }
             return false;
         }
         true
@@ -136,12 +142,12 @@ impl Raft {
         let reach = credible_max(self.term.0);
         // The term would be accepted after one leap. Its sender may have made the same leap as this
         // node could, and then stood for election.
-        let is_next = message.term().0 <= credible_max(reach);
+        let is_one_leap_away = message.term().0 <= credible_max(reach);
         // Answers do not count, or one member in a far too high term could end every candidacy.
         let is_request = message.is_from_leader() || matches!(message, Message::Vote { .. });
-        let is_waiting = matches!(self.state, State::Follower | State::PreCandidate(_));
-        let is_alone = is_waiting && self.silent_for(cx.now) >= self.config.election_least;
-        if is_next || (is_request && is_alone) {
+        let lacks_leader = matches!(self.state, State::Follower | State::PreCandidate(_))
+            && self.silent_for(cx.now) >= self.config.election_least;
+        if is_one_leap_away || (is_request && lacks_leader) {
             self.become_follower(cx, Term(reach), None, fx);
         }
     }
@@ -177,6 +183,7 @@ impl Raft {
         fx: &mut Fx,
     ) {
         assert!(pre || term == self.term, "expected a request for a vote in {}, found {term}", self.term);
+        // The ids of entries compare by term, and then by index.
         let is_up_to_date = last >= self.log.last() || self.config.flaws.vote_for_stale_log;
         let is_vote_free = match self.vote {
             // Only a pre-vote names a later term, and this node has not voted in that one.
@@ -479,13 +486,16 @@ impl Raft {
         if self.on_adaptive_timer(cx, late, fx) {
             return;
         }
-        if !matches!(self.state, State::Follower) || self.contact.suspected {
+        if matches!(self.state, State::Follower) && !self.contact.suspected {
+            self.follow_fixed_timeout(cx, fx);
+        } else {
             self.campaign(cx, fx);
-            return;
         }
+    }
 
-        // The three stages of the module's header: the rest of the shortest timeout, a random wait,
-        // and the election.
+    /// Takes a follower to the next stage of its timeout, as the module's header describes: the
+    /// rest of the shortest timeout, then a random wait, and then the election.
+    fn follow_fixed_timeout(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let silent = self.silent_for(cx.now);
         let (least, most) = self.election_timeout().into_inner();
         if silent < least {

@@ -85,11 +85,11 @@ impl Disk {
         id.index <= self.base || self.term(id.index) == Some(id.term)
     }
 
-    /// Records the node's durable entries. `anew` says that earlier ones may have changed too.
-    fn update(&mut self, raft: &Raft, anew: bool) {
+    /// Records the node's durable entries. If the log `may_be_rewritten`, it reads all again.
+    fn update(&mut self, raft: &Raft, may_be_rewritten: bool) {
         let log = raft.log();
         // If the state machine was ahead of the log, the new base leaves a gap after the old runs.
-        if anew || log.durable() < self.last || log.base().index > self.last {
+        if may_be_rewritten || log.durable() < self.last || log.base().index > self.last {
             *self = Disk::default();
         }
         let from = self.last.max(log.base().index);
@@ -151,16 +151,18 @@ impl History {
     /// # Errors
     /// The first property that does not hold.
     pub fn check_step(&mut self, raft: &Raft) -> Result<(), BrokenInvariant> {
+        // The checks compare the node with its last observation, so that is replaced at the end.
+        // Only its disk is noted earlier, because it counts for the majority of a new commit.
         self.votes_durable(raft)?;
         self.entries_durable(raft)?;
-        self.never_back(raft)?;
+        self.term_and_commit_monotone(raft)?;
         self.leader_append_only(raft)?;
         self.log_matching(raft)?;
         self.note_disk(raft);
         self.election_safety(raft)?;
         self.leader_completeness(raft)?;
         self.state_machine_safety(raft)?;
-        self.note(raft);
+        self.note_state(raft);
         self.prune();
         Ok(())
     }
@@ -181,10 +183,11 @@ impl History {
     /// Leader Append-Only (paper, figure 3): a leader never overwrites or deletes entries in its
     /// log; it only appends.
     fn leader_append_only(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
-        let Some(past) = self.living(raft) else { return Ok(()) };
-        let same = past.role == Role::Leader && raft.role() == Role::Leader && past.term == raft.term();
+        let Some(past) = self.seen_since_start(raft) else { return Ok(()) };
+        let still_leads =
+            past.role == Role::Leader && raft.role() == Role::Leader && past.term == raft.term();
         let last = raft.log().last();
-        if same && (past.generation != raft.log().generation() || last.index < past.last.index) {
+        if still_leads && (past.generation != raft.log().generation() || last.index < past.last.index) {
             let node = raft.id();
             let term = raft.term();
             let before = past.last;
@@ -200,7 +203,7 @@ impl History {
     fn log_matching(&mut self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let log = raft.log();
         // The entries up to this index were checked in earlier steps.
-        let known = match self.living(raft) {
+        let known = match self.seen_since_start(raft) {
             Some(past) if past.generation == log.generation() => past.last.index,
             _ => log.base().index,
         };
@@ -223,9 +226,10 @@ impl History {
     /// leader of later terms.
     fn leader_completeness(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
         // A leader is checked only once, in the step in which it is elected.
-        let already =
-            self.living(raft).is_some_and(|past| past.role == Role::Leader && past.term == raft.term());
-        if raft.role() != Role::Leader || already {
+        let was_elected_earlier = self
+            .seen_since_start(raft)
+            .is_some_and(|past| past.role == Role::Leader && past.term == raft.term());
+        if raft.role() != Role::Leader || was_elected_earlier {
             return Ok(());
         }
         let log = raft.log();
@@ -248,15 +252,15 @@ impl History {
     /// persistent state).
     fn state_machine_safety(&mut self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let log = raft.log();
-        let Some(before) = self.living(raft).map(|past| past.commit) else { return Ok(()) };
+        let Some(before) = self.seen_since_start(raft).map(|past| past.commit) else { return Ok(()) };
         // The last entry that no node had committed before.
-        let mut news = None;
+        let mut newly_committed = None;
         for entry in log.range(before, raft.commit()) {
             let found = Committed { term: entry.term, digest: digest(entry), by: raft.term() };
             match self.committed.get(&entry.index) {
                 None => {
                     self.committed.insert(entry.index, found);
-                    news = Some(entry.id());
+                    newly_committed = Some(entry.id());
                 }
                 Some(first) if (first.term, first.digest) == (found.term, found.digest) => {}
                 Some(first) => {
@@ -267,7 +271,7 @@ impl History {
                 }
             }
         }
-        match news {
+        match newly_committed {
             Some(id) => self.committed_durable(raft, id),
             None => Ok(()),
         }
@@ -291,8 +295,8 @@ impl History {
 
     /// Terms and commit indices do not fall between restarts (paper, figure 2: "increases
     /// monotonically").
-    fn never_back(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
-        let Some(past) = self.living(raft) else { return Ok(()) };
+    fn term_and_commit_monotone(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
+        let Some(past) = self.seen_since_start(raft) else { return Ok(()) };
         if raft.commit() < past.commit {
             let sentence = format!("{} went from {} to {}", raft.id(), past.commit, raft.commit());
             return Err(BrokenInvariant::new("monotone commit", sentence));
@@ -338,17 +342,17 @@ impl History {
     }
 
     /// The node as it was last observed, unless it has restarted since.
-    fn living(&self, raft: &Raft) -> Option<&LastSeen> {
+    fn seen_since_start(&self, raft: &Raft) -> Option<&LastSeen> {
         self.nodes.get(&raft.id()).filter(|past| past.alive)
     }
 
     fn note_disk(&mut self, raft: &Raft) {
         let past = self.nodes.entry(raft.id()).or_default();
-        let anew = !past.alive || past.generation != raft.log().generation();
-        past.disk.update(raft, anew);
+        let may_be_rewritten = !past.alive || past.generation != raft.log().generation();
+        past.disk.update(raft, may_be_rewritten);
     }
 
-    fn note(&mut self, raft: &Raft) {
+    fn note_state(&mut self, raft: &Raft) {
         let past = self.nodes.entry(raft.id()).or_default();
         past.alive = true;
         past.term = raft.term();

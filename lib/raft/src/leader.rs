@@ -3,6 +3,14 @@
 //! A *round* is a numbered heartbeat to the followers. It is *confirmed* when a majority has
 //! answered it, which proves that this node still led when it sent the round. Reads and leases rest
 //! on that (`read.rs`). *Check-quorum* makes a leader step down if no majority answers it.
+//!
+//! The group is *at rest* if all is committed everywhere, and nothing was appended since the last
+//! heartbeat. Depending on its options, the leader then sends slower heartbeats, or *quiesces*: it
+//! sends none at all (`quiescence.rs`).
+//!
+//! With a failure detector (`Raft::adaptive`), the leader also notes when its heartbeat timer is
+//! due (`arm_watched`, `set_due`). If that timer is `overdue`, this node itself has stood still, so
+//! check-quorum does not count the silence of the followers against them.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -159,8 +167,6 @@ impl Raft {
         let last = self.log.last().index;
         let settled = self.is_settled();
         let Some(leader) = self.as_leader_mut() else { return };
-        // The group is *at rest* if all is committed everywhere, and nothing was appended since the
-        // last heartbeat.
         let at_rest = settled && leader.last_at_heartbeat == last;
         leader.last_at_heartbeat = last;
         if at_rest && self.config.quiesce {
@@ -237,7 +243,11 @@ impl Raft {
     /// Continues to send entries to a follower that has shown that it is alive. If its retry timer
     /// is armed, that timer does so instead.
     pub(super) fn resume_appends(&mut self, cx: &Context<'_>, follower: NodeId, fx: &mut Fx) {
-        let Some(progress) = self.progress_mut(follower).filter(|progress| !progress.watched) else { return };
+        let Some(progress) = self.progress_mut(follower) else { return };
+        let is_retry_armed = progress.watched;
+        if is_retry_armed {
+            return;
+        }
         if progress.is_idle() {
             self.send_appends(cx, follower, fx);
         } else {
@@ -265,6 +275,7 @@ impl Raft {
             }
             leader.confirmed_round = round;
             if self.leads_large_group() {
+                // In a large group, the next round for reads may go only to these voters.
                 self.note_quickest(round);
             }
         }

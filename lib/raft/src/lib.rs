@@ -467,20 +467,27 @@ impl Raft {
         }
         // A node without a vote sends `Outdated` to wake a quiescent leader. Only members may wake
         // it, because a removed learner may keep sending this for ever.
-        let is_led = matches!(&self.state, State::Leader(leader) if leader.progress.contains_key(&from));
-        if is_led && matches!(message, Message::Outdated { term } if term <= self.term) {
+        let is_from_own_follower =
+            matches!(&self.state, State::Leader(leader) if leader.progress.contains_key(&from));
+        if is_from_own_follower && matches!(message, Message::Outdated { term } if term <= self.term) {
             self.wake(cx, fx);
         }
-        if !self.update_term(cx, from, &message, fx) {
+        let is_term_accepted = self.update_term(cx, from, &message, fx);
+        if !is_term_accepted {
             return;
         }
         if message.is_from_leader() {
+            let is_leader_accepted = self.on_leader_message(cx, from, &message, fx);
             // `follows` is false only at a recovering node, which then may ask for a barrier.
-            let is_accepted = self.on_leader_message(cx, from, &message, fx) && self.follows(from, &message);
-            if !is_accepted {
+            if !is_leader_accepted || !self.follows(from, &message) {
                 return;
             }
         }
+        self.dispatch_message(cx, from, message, fx);
+    }
+
+    /// Passes a message that `receive` has accepted to its handler.
+    fn dispatch_message(&mut self, cx: &Context<'_>, from: NodeId, message: Message, fx: &mut Fx) {
         match message {
             Message::Vote { term, last, pre, transfer } => {
                 self.on_vote(cx, from, term, last, pre, transfer, fx);
@@ -554,12 +561,13 @@ impl Raft {
             self.pending_forget = None;
             fx.forget(pending.before);
         }
-        let rose = self.log.confirm(ticket);
-        if self.hard_state.confirm(ticket, self.term, self.vote) {
+        let has_durable_index_risen = self.log.confirm(ticket);
+        let has_vote_become_durable = self.hard_state.confirm(ticket, self.term, self.vote);
+        if has_vote_become_durable {
             self.on_vote_durable(cx, fx);
             self.count_own_vote(cx, fx);
         }
-        if rose && self.is_leader() {
+        if has_durable_index_risen && self.is_leader() {
             self.maybe_commit(cx, fx);
         }
     }
@@ -570,11 +578,12 @@ impl Raft {
         } else {
             self.down.insert(peer);
         }
-        // At a node that does not lead, the failure detector handles the link if it has a say, and
-        // `on_leader_link` does otherwise.
         if self.is_leader() {
             self.on_follower_link(cx, peer, up, fx);
-        } else if !self.on_adaptive_link(cx, peer, up, fx) && self.leader == Some(peer) {
+            return;
+        }
+        let is_handled_by_detector = self.on_adaptive_link(cx, peer, up, fx);
+        if !is_handled_by_detector && self.leader == Some(peer) {
             self.on_leader_link(cx, up, fx);
         }
     }
@@ -681,11 +690,11 @@ impl Machine for Raft {
                     );
                 }
                 // The leader waits for the voters that have none of its uncommitted entries.
-                let is_open = self.commit < self.log.last().index;
+                let has_uncommitted = self.commit < self.log.last().index;
                 let lacks = |node: &NodeId| {
                     leader.progress.get(node).is_some_and(|progress| progress.matched <= self.commit)
                 };
-                view.waits_for(voters.filter(|node| is_open && lacks(node)));
+                view.waits_for(voters.filter(|node| has_uncommitted && lacks(node)));
             }
         }
     }

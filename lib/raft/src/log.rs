@@ -36,6 +36,7 @@ pub struct Log {
     base: EntryId,
     /// The entries after the base. Their indices have no gap, and their terms never fall.
     entries: VecDeque<Entry>,
+    /// The entries that compactions have removed, and that are still to be freed.
     freed: Compacted,
     /// The sum of [`Entry::bytes`] over `entries`.
     bytes: usize,
@@ -257,9 +258,9 @@ impl Log {
 
     /// Records that the write `ticket` contains these entries.
     pub fn wrote(&mut self, ticket: Ticket, first: Index, last: Index) {
-        let held = WriteSpan { ticket, first, last };
-        self.pending.push_back(held);
-        self.written.push_back(held);
+        let span = WriteSpan { ticket, first, last };
+        self.pending.push_back(span);
+        self.written.push_back(span);
     }
 
     /// Removes all entries from `index` on.
@@ -276,9 +277,9 @@ impl Log {
         let last = index.previous();
         self.durable = self.durable.min(last);
         for queue in [&mut self.pending, &mut self.written] {
-            queue.retain_mut(|held| {
-                held.last = held.last.min(last);
-                held.first <= held.last
+            queue.retain_mut(|span| {
+                span.last = span.last.min(last);
+                span.first <= span.last
             });
         }
         self.generation += 1;
@@ -287,8 +288,8 @@ impl Log {
     /// Records that all writes up to `ticket` are durable. Returns whether the durable index rose.
     pub fn confirm(&mut self, ticket: Ticket) -> bool {
         let before = self.durable;
-        while let Some(held) = self.pending.pop_front_if(|held| held.ticket <= ticket) {
-            self.durable = self.durable.max(held.last);
+        while let Some(span) = self.pending.pop_front_if(|span| span.ticket <= ticket) {
+            self.durable = self.durable.max(span.last);
         }
         self.durable > before
     }
@@ -310,12 +311,12 @@ impl Log {
         if index <= self.durable {
             return None;
         }
-        self.pending.iter().rev().find(|held| held.first <= index).map(|held| held.ticket)
+        self.pending.iter().rev().find(|span| span.first <= index).map(|span| span.ticket)
     }
 
     /// The oldest write that contains an entry of the log.
     pub fn oldest_ticket(&self) -> Option<Ticket> {
-        self.written.front().map(|held| held.ticket)
+        self.written.front().map(|span| span.ticket)
     }
 
     /// Removes all entries up to `index`, which the log must contain.
@@ -327,17 +328,17 @@ impl Log {
         self.bytes -= self.entries.range(..count).map(Entry::bytes).sum::<usize>();
         // The log keeps its memory for the next entries, unless it has been unusually long.
         let is_oversized = self.entries.capacity() / SHRINK_RATIO > self.entries.len();
-        let few_stay = count / SHRINK_RATIO > self.entries.len() - count;
-        let mut gone = if is_oversized || few_stay {
-            let stay = self.entries.split_off(count);
-            core::mem::replace(&mut self.entries, stay)
+        let few_remain = count / SHRINK_RATIO > self.entries.len() - count;
+        let mut removed = if is_oversized || few_remain {
+            let remaining = self.entries.split_off(count);
+            core::mem::replace(&mut self.entries, remaining)
         } else {
             self.entries.drain(..count).collect()
         };
         if self.freed.0.is_empty() {
-            self.freed.0 = gone;
+            self.freed.0 = removed;
         } else {
-            self.freed.0.append(&mut gone);
+            self.freed.0.append(&mut removed);
         }
 
         self.base = EntryId { term, index };
@@ -345,7 +346,7 @@ impl Log {
             self.configurations.pop_front();
         }
         self.durable = self.durable.max(index);
-        self.written.retain(|held| held.last > index);
+        self.written.retain(|span| span.last > index);
     }
 
     /// Frees a portion of the compacted entries.
@@ -410,6 +411,7 @@ impl Log {
 /// How many of the first entries fit into `bytes_max`. It is at least one, if there is any.
 pub(super) fn count_fitting<'e>(entries: impl IntoIterator<Item = &'e Entry>, bytes_max: usize) -> usize {
     let mut bytes = 0usize;
+    // Each call adds its entry to `bytes`. The first entry fits whatever its size.
     let fits = |entry: &&Entry| {
         let before = bytes;
         bytes = bytes.saturating_add(entry.bytes());

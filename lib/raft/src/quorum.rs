@@ -35,7 +35,7 @@ pub enum Tally {
 }
 
 impl<'a> Voters<'a> {
-    /// Decisions need a majority of `incoming` and, unless that is empty, one of `outgoing`.
+    /// Decisions need a majority of `incoming`, and one of `outgoing` unless `outgoing` is empty.
     pub fn joint(incoming: &'a BTreeSet<NodeId>, outgoing: &'a BTreeSet<NodeId>) -> Self {
         Voters { incoming, outgoing }
     }

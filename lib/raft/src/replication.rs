@@ -18,6 +18,11 @@
 //! The *credit* (`cx.credit`) is the number of bytes that the transport still accepts for a peer.
 //! `progress.rs` explains the modes of a follower: probing, replicating and receiving a snapshot. A
 //! node is *adaptive* if it has a `Timing`.
+//!
+//! The leader retries when a follower has made no progress for a time, its *patience* with that
+//! follower (`Progress::moved` has the beginning of the wait). It does not retry a *silent*
+//! follower, which has not answered at all within the patience or the longest election timeout,
+//! whichever is longer.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -40,6 +45,13 @@ const COMMITTED_BYTES_MAX: usize = 8 << 20;
 ///
 /// [`Config::retry`]: super::Config::retry
 const PATIENCE_FACTOR_MAX: u32 = 16;
+
+/// The end of the entries that are in flight to a follower.
+struct LastInFlight {
+    entry: EntryId,
+    /// Whether more bytes may follow it.
+    has_room: bool,
+}
 
 impl Raft {
     /// Appends commands from a client. If `only_in` is given, they are accepted only in that term.
@@ -256,23 +268,27 @@ impl Raft {
         known.unwrap_or(self.config.retry)
     }
 
-    /// Adapts [`Raft::patience`]: it doubles when something is sent again, and halves when an
-    /// answer took less than a quarter of it. A link that needs a second for a megabyte would
-    /// otherwise carry each megabyte several times. `is_late` says that something is sent again,
-    /// and otherwise `took` is the time that an answer took.
-    fn adapt_patience(&mut self, peer: NodeId, is_late: bool, took: Duration) {
-        let retry = self.config.retry;
+    /// Doubles [`Raft::patience`], after something was sent again. A link that needs a second for a
+    /// megabyte would otherwise carry each megabyte several times.
+    fn raise_patience(&mut self, peer: NodeId) {
+        let doubled = self.patience(peer) * 2;
+        self.set_patience(peer, doubled.min(self.config.retry * PATIENCE_FACTOR_MAX));
+    }
+
+    /// Halves [`Raft::patience`] if an answer `took` less than a quarter of it.
+    fn lower_patience_if_quick(&mut self, peer: NodeId, took: Duration) {
         let patience = self.patience(peer);
-        let adapted = if is_late {
-            (patience * 2).min(retry * PATIENCE_FACTOR_MAX)
-        } else if took < patience / 4 {
-            patience / 2
-        } else {
-            return;
-        };
+        if took < patience / 4 {
+            self.set_patience(peer, patience / 2);
+        }
+    }
+
+    /// Stores a patience above `Config::retry`. A follower without an entry has that minimum.
+    fn set_patience(&mut self, peer: NodeId, patience: Duration) {
+        let retry = self.config.retry;
         let Some(leader) = self.as_leader_mut() else { return };
-        if adapted > retry {
-            leader.patience.insert(peer, adapted);
+        if patience > retry {
+            leader.patience.insert(peer, patience);
         } else {
             leader.patience.remove(&peer);
         }
@@ -284,13 +300,13 @@ impl Raft {
         let took = cx.now.since(progress.moved);
         progress.moved = cx.now;
         self.hear(peer, cx.now);
-        self.adapt_patience(peer, false, took);
+        self.lower_patience_if_quick(peer, took);
     }
 
     /// Checks whether the follower made progress. The timer is armed once while appends are in
     /// flight, not for each.
     pub(super) fn on_retry_timer(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) {
-        let mut retry = self.patience(peer);
+        let mut patience = self.patience(peer);
         let silence_max = self.config.election_most;
         let is_adaptive = self.adaptive.is_some();
         let Some(heard) = self.last_heard(peer) else { return };
@@ -302,19 +318,19 @@ impl Raft {
         if is_adaptive && !progress.mode_is_stream() {
             // The only way to retry a chunk of a snapshot is to send all of it again, so it first
             // gets the time that the link needs.
-            retry = retry.saturating_add(cx.credit.transit(peer).saturating_mul(2));
+            patience = patience.saturating_add(cx.credit.transit(peer).saturating_mul(2));
         }
 
         let stalled = cx.now.since(progress.moved);
-        if stalled < retry {
+        if stalled < patience {
             progress.watched = true;
-            let rest = retry - stalled;
+            let rest = patience - stalled;
             fx.arm(Timer::Retry(peer), rest..=rest);
-        } else if cx.now.since(heard) < silence_max.max(retry) {
+        } else if cx.now.since(heard) < silence_max.max(patience) {
             fx.note("raft.resend", 1);
             let has_sent_new_entries = self.retry(cx, peer, fx);
             if !has_sent_new_entries {
-                self.adapt_patience(peer, true, stalled);
+                self.raise_patience(peer);
             }
         }
         // Otherwise the follower is silent. Its next message starts the retries again.
@@ -326,7 +342,7 @@ impl Raft {
     /// which a follower with a slow disk can apply before it acknowledges the others.
     pub(super) fn retry(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) -> bool {
         let in_flight = if self.adaptive.is_some() { self.last_in_flight(peer) } else { None };
-        let Some((previous, has_room)) = in_flight else {
+        let Some(LastInFlight { entry: previous, has_room }) = in_flight else {
             self.resend(cx, peer, fx);
             return false;
         };
@@ -352,9 +368,9 @@ impl Raft {
         last.is_some()
     }
 
-    /// The last entry in flight to a follower, and whether more bytes may follow it. `None` if the
-    /// follower is down or gets a snapshot, or the entry is not known.
-    fn last_in_flight(&self, peer: NodeId) -> Option<(EntryId, bool)> {
+    /// The last entry in flight to a follower. `None` if the follower is down or gets a snapshot,
+    /// or the entry is not known.
+    fn last_in_flight(&self, peer: NodeId) -> Option<LastInFlight> {
         let leader = self.as_leader()?;
         let progress = leader.progress.get(&peer).filter(|progress| !progress.down)?;
         let (index, has_room) = match &progress.mode {
@@ -364,7 +380,7 @@ impl Raft {
             Mode::Probe { .. } => (*leader.probes.get(&peer)?, false),
             Mode::Snapshot(_) => return None,
         };
-        Some((EntryId { term: self.log.term(index)?, index }, has_room))
+        Some(LastInFlight { entry: EntryId { term: self.log.term(index)?, index }, has_room })
     }
 
     /// Sends the messages in flight again, since they may be lost.
@@ -398,15 +414,14 @@ impl Raft {
         self.on_progress(cx, from);
         let Some(progress) = self.progress_mut(from) else { return };
         let was_snapshot = matches!(progress.mode, Mode::Snapshot(_));
-        // Whether the follower has more entries than was known.
-        let news = progress.acknowledged(matched, cx.now);
+        let has_more_than_known = progress.acknowledged(matched, cx.now);
         if was_snapshot && !matches!(progress.mode, Mode::Snapshot(_)) {
             fx.work(super::Job::Release { peer: from });
         }
         if progress.matched >= commit {
             progress.catching_up = false;
         }
-        if news {
+        if has_more_than_known {
             self.maybe_commit(cx, fx);
         }
         self.send_appends(cx, from, fx);
@@ -427,15 +442,15 @@ impl Raft {
         hint: EntryId,
         fx: &mut Fx,
     ) {
-        // `meet` is the highest index at which the logs may still match. The logs cannot match
-        // beyond the end of either.
-        let meet = self.log.find_conflict_by_term(hint).index.min(previous.previous());
+        // The highest index at which the logs may still match. They cannot match beyond the end of
+        // either.
+        let match_max = self.log.find_conflict_by_term(hint).index.min(previous.previous());
         self.hear(from, cx.now);
         let is_recovering = self.is_follower_recovering(from);
         // Whether the rejected append is the one that `retry` has sent after an unanswered probe.
         let lacks_probe = self.as_leader().is_some_and(|leader| leader.probes.get(&from) == Some(&previous));
         let Some(progress) = self.progress_mut(from) else { return };
-        if is_recovering && meet < progress.matched {
+        if is_recovering && match_max < progress.matched {
             // The follower has lost data, so `matched` may be too high: an acknowledgement from
             // before the loss may have arrived late.
             progress.matched = Index(0);
@@ -450,7 +465,7 @@ impl Raft {
         fx.note("raft.rejected", 1);
         let matched = progress.matched;
         progress.probe();
-        progress.next = meet.max(matched).next();
+        progress.next = match_max.max(matched).next();
         self.send_appends(cx, from, fx);
     }
 

@@ -2,14 +2,13 @@
 //!
 //! The writes that come back are the last ones, beginning at or before [`Raft::oldest_ticket`].
 //! They must be durable: if the operating system may still hold them in memory, the driver must
-//! sync them before it starts the node.
+//! sync them before it starts the node. The *base* of the log is the entry after which it begins.
 //!
 //! The state machine may be ahead of the log, if a node crashed after it installed a snapshot but
 //! before it wrote the new base, or if it applied committed entries before they were on its own
 //! disk. Then the log begins anew after the state machine, which includes everything that is
-//! missing. The state machine must never be behind the log's base.
-//!
-//! The *base* of the log is the entry after which it begins.
+//! missing. With `Raft::keep_log_behind_state` the log stays as it is instead. The state machine
+//! must never be behind the log's base.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -62,7 +61,8 @@ impl Saved {
         // the entries after them: a crash may have kept `renew` from repeating those too.
         let start = self.entries.partition_point(|entry| entry.index < first);
         let known = self.entries[start..].iter().take(entries.len());
-        if known.map(Entry::id).eq(entries.iter().map(Entry::id)) {
+        let is_repetition = known.map(Entry::id).eq(entries.iter().map(Entry::id));
+        if is_repetition {
             return;
         }
         while self.entries.last().is_some_and(|entry| entry.index >= first) {
@@ -87,20 +87,41 @@ impl Raft {
 
     /// Restores the term, the vote and the log from the saved writes, and arms the election timer.
     pub(super) fn start(&mut self, cx: &Context<'_>, writes: Vec<Write>, fx: &mut Fx) {
-        let fresh = writes.is_empty();
+        let has_no_writes = writes.is_empty();
         let saved = Saved::replay(writes);
         let applied = self.applied.clone();
-        let last_term = saved.entries.last().map_or(Term(0), |entry| entry.term);
-        self.term = saved.term.max(last_term).max(applied.term);
-        // A saved vote counts only in the term in which it was cast.
-        let keeps_vote = saved.term == self.term && !self.config.flaws.forget_vote;
-        self.vote = if keeps_vote { saved.vote } else { None };
-        self.hard_state = HardState::restored(self.term, self.vote);
+        self.restore_term_and_vote(&saved, applied.term);
         self.forwarded = ForwardedReads::new(fx.entropy());
         self.start_recovery(fx);
         self.contact.heard = cx.now;
         self.contact.silent_since = cx.now;
+        self.restore_saved_log(saved, &applied);
 
+        self.commit = applied.index;
+        // Whether the log lacks the last entry that the state machine includes.
+        let is_behind = !self.log.matches(applied.last_included());
+        if is_behind && self.keeps_log {
+            self.commit = self.log.base().index;
+        } else if has_no_writes || is_behind {
+            self.reset_log(applied, fx);
+        }
+        fx.emit(Event::Configured(self.log.configuration().clone()));
+        self.emit_role(fx);
+        self.arm_first_election(cx, fx);
+    }
+
+    /// Takes the highest term of the saved vote, the log and the state machine.
+    fn restore_term_and_vote(&mut self, saved: &Saved, applied_term: Term) {
+        let last_term = saved.entries.last().map_or(Term(0), |entry| entry.term);
+        self.term = saved.term.max(last_term).max(applied_term);
+        // A saved vote counts only in the term in which it was cast.
+        let keeps_vote = saved.term == self.term && !self.config.flaws.forget_vote;
+        self.vote = if keeps_vote { saved.vote } else { None };
+        self.hard_state = HardState::restored(self.term, self.vote);
+    }
+
+    /// Rebuilds the log. Without a saved base it begins after `applied`, the state machine's point.
+    fn restore_saved_log(&mut self, saved: Saved, applied: &SnapshotMeta) {
         let base = saved.base.unwrap_or_else(|| applied.clone());
         assert!(
             applied.index >= base.index,
@@ -108,25 +129,13 @@ impl Raft {
             base.index,
             applied.index
         );
-        let begins = base.index.next();
+        let expected = base.index.next();
         if let Some(first) = saved.entries.first().map(|entry| entry.index) {
-            assert!(first == begins, "expected the first logged entry at {begins}, found {first}");
+            assert!(first == expected, "expected the first logged entry at {expected}, found {first}");
         }
         self.log = Log::new(base);
         self.log.append(&saved.entries);
         self.log.confirm_all();
-
-        self.commit = applied.index;
-        // Whether the log lacks the last entry that the state machine includes.
-        let is_behind = !self.log.matches(applied.last_included());
-        if is_behind && self.keeps_log {
-            self.commit = self.log.base().index;
-        } else if fresh || is_behind {
-            self.reset_log(applied, fx);
-        }
-        fx.emit(Event::Configured(self.log.configuration().clone()));
-        self.emit_role(fx);
-        self.arm_first_election(cx, fx);
     }
 
     fn arm_first_election(&mut self, cx: &Context<'_>, fx: &mut Fx) {
@@ -137,13 +146,13 @@ impl Raft {
             // The only voter need not wait for another leader.
             self.arm_election_timer(Duration::ZERO..=Duration::ZERO, fx);
             self.suspect_leader();
-        } else if let Some(most) = self.config.suspicion
+        } else if let Some(longest_wait) = self.config.suspicion
             && self.config.pre_vote
             && self.config.lease_drift_ppm.is_none()
             && self.is_promotable()
         {
             // Send a pre-vote soon. If there is a leader, it fails without any effect.
-            self.arm_election_timer(most / 4..=most, fx);
+            self.arm_election_timer(longest_wait / 4..=longest_wait, fx);
             self.suspect_leader();
         } else {
             self.arm_election(cx, fx);

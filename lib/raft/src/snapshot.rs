@@ -283,11 +283,11 @@ impl Raft {
             included.index
         );
 
-        let stays = self.log.rebase(point);
+        let keeps_later_entries = self.log.rebase(point);
         let found = self.log.base();
         assert!(found == included, "expected a log that begins after {included:?}, found {found:?}");
         let base = self.log.base_meta();
-        self.write_base(if stays { Write::Base(base) } else { Write::Reset(base) }, fx);
+        self.write_base(if keeps_later_entries { Write::Base(base) } else { Write::Reset(base) }, fx);
     }
 
     /// Removes the entries up to `point`, which the state machine durably includes, except for a
@@ -301,7 +301,9 @@ impl Raft {
         let mut base =
             self.log.tail_before(point.index, config.retained_entries_max, config.retained_bytes_max);
         if let Some(needed) = self.needed_by_snapshots().filter(|needed| *needed < base) {
-            // Keep as many of the entries that these followers need as the larger bound allows.
+            // Keep as many of the entries that these followers need as the larger bound allows. If
+            // the usual tail begins after 900 and a snapshot in transit ends at 700, the base is
+            // 700. If the larger bound reaches back only to 800, it is 800.
             let lowest = self.log.tail_before(point.index, usize::MAX, config.catch_up_bytes_max);
             base = base.min(needed.max(lowest));
         }

@@ -19,6 +19,11 @@
 //!   heartbeats of an idle group ([`Config::heartbeat_at_rest`]).
 //! - **Entries are not sent twice** unless the follower lacks them: see `replication.rs`.
 //!
+//! To suspect the leader is not yet to stand for election. With a `silence` of 300 ms and a
+//! `reluctance` of 100 ms, a follower suspects its leader 300 ms after the last message, and begins
+//! its pre-vote after 400 ms. `election_least` and `election_most` are the bounds of the fixed
+//! timeout. Rest differs from *quiescence*, in which an idle group stops its timers.
+//!
 //! Without a pre-vote a false suspicion would depose the leader, and leases need the full timeout.
 //! In both cases the detector *has no say*, and the leader is suspected as without a detector. The
 //! other modules call the methods here first, and use the fixed timeouts if one returns `false` or
@@ -194,7 +199,7 @@ impl Raft {
         let limit = self.silence_max(adaptive);
         // A large message fills its link, and the link then drops heartbeats. So the limit is
         // extended by `busy`, the part of the silence until the last part of such a message
-        // arrived.
+        // arrived. With a limit of 300 ms, a part that arrives after 200 ms allows 500 ms.
         let silence = cx.now.since(self.contact.silent_since);
         let busy = cx.credit.since_last_part(leader).map(|age| silence.saturating_sub(age));
         let allowed = (limit + busy.unwrap_or_default()).min(self.config.election_least);
@@ -253,19 +258,8 @@ impl Raft {
     /// Handles the election timer of a voter, which has fired with the delay `late`. Returns false
     /// if the fixed timeouts decide.
     pub(super) fn on_adaptive_timer(&mut self, cx: &Context<'_>, late: Duration, fx: &mut Fx) -> bool {
-        let Some(adaptive) = &self.adaptive else { return false };
         if self.leader.is_none() {
-            let rest = self.config.election_least.saturating_sub(self.leader_silence(cx.now));
-            if self.vote.is_some() && self.hard_state.pending.is_some() {
-                // This node's vote is not durable yet, so the election has not really begun.
-                self.arm_randomized_election(fx);
-            } else if adaptive.doubts_network && adaptive.former_leader.is_some() && !rest.is_zero() {
-                // The leader may be well and the network at fault, so it gets the full timeout.
-                self.arm_election_timer(rest..=rest, fx);
-            } else {
-                return false;
-            }
-            return true;
+            return self.put_off_election(cx, fx);
         }
         let Some(wait) = self.time_to_campaign(cx) else { return false };
         let Config { heartbeat, heartbeat_at_rest, .. } = self.config;
@@ -286,6 +280,24 @@ impl Raft {
             self.campaign(cx, fx);
         }
         true
+    }
+
+    /// Arms the election timer of a node without a leader again, if it has a reason to go on
+    /// waiting. Returns false if the fixed timeouts decide.
+    fn put_off_election(&mut self, cx: &Context<'_>, fx: &mut Fx) -> bool {
+        let Some(adaptive) = &self.adaptive else { return false };
+        let timeout_left = self.config.election_least.saturating_sub(self.leader_silence(cx.now));
+        if self.vote.is_some() && self.hard_state.pending.is_some() {
+            // This node's vote is not durable yet, so the election has not really begun.
+            self.arm_randomized_election(fx);
+            true
+        } else if adaptive.doubts_network && adaptive.former_leader.is_some() && !timeout_left.is_zero() {
+            // The leader may be well and the network at fault, so it gets the full timeout.
+            self.arm_election_timer(timeout_left..=timeout_left, fx);
+            true
+        } else {
+            false
+        }
     }
 
     /// Restarts the wait for an election, now that this node's vote is durable and can be sent.
@@ -377,22 +389,16 @@ impl Raft {
     /// each other, it asks the rival again.
     pub(super) fn meet_rival(&mut self, rival: NodeId, last: EntryId, granted: bool, fx: &mut Fx) {
         let Some(adaptive) = self.detection() else { return };
-        let stands_back = match &self.state {
+        let may_stand_back = match &self.state {
+            // The better log wins, and between equal ones the higher id.
             State::PreCandidate(_) => (last, rival) > (self.log.last(), self.me),
             State::Follower => self.is_promotable() && (self.leader.is_some() || self.contact.suspected),
             State::Candidate(_) | State::Leader(_) => false,
         };
-        if granted && stands_back && adaptive.yielded_in != Some(self.term) {
+        let has_stood_back = adaptive.yielded_in == Some(self.term);
+        if granted && may_stand_back && !has_stood_back {
             let wait = self.round_time().saturating_add(adaptive.timing.sync.saturating_mul(2));
-            if let Some(adaptive) = &mut self.adaptive {
-                adaptive.yielded_in = Some(self.term);
-                adaptive.due = None;
-            }
-            self.state = State::Follower;
-            self.leader = None;
-            self.suspect_leader();
-            self.emit_role(fx);
-            self.arm_election_timer(wait..=wait.saturating_mul(2), fx);
+            self.stand_back(wait, fx);
         } else if let State::PreCandidate(votes) = &mut self.state
             && !granted
             && votes.get(&rival) == Some(&false)
@@ -402,6 +408,19 @@ impl Raft {
             votes.remove(&rival);
             self.request_pre_vote(rival, fx);
         }
+    }
+
+    /// Waits as a follower without a leader, for `wait` to twice that, while a rival tries.
+    fn stand_back(&mut self, wait: Duration, fx: &mut Fx) {
+        if let Some(adaptive) = &mut self.adaptive {
+            adaptive.yielded_in = Some(self.term);
+            adaptive.due = None;
+        }
+        self.state = State::Follower;
+        self.leader = None;
+        self.suspect_leader();
+        self.emit_role(fx);
+        self.arm_election_timer(wait..=wait.saturating_mul(2), fx);
     }
 
     /// Shortens the wait of a candidate that has not won, if no further vote is expected.

@@ -55,11 +55,12 @@ impl Raft {
     pub(super) fn advance_transfer(&mut self, cx: &Context<'_>, from: NodeId, fx: &mut Fx) {
         let last = self.log.last().index;
         // Whether `TimeoutNow` may follow entries that are not acknowledged yet. Behind a long
-        // queue, it would arrive after the transfer was given up.
+        // queue, it would arrive after the transfer was given up. `adaptive` is set if this node
+        // has a `Timing`, and `transit` is the time that large messages need to get there.
         let trusts_link = self.adaptive.is_some() && cx.credit.transit(from) < self.config.election_least / 2;
         let is_ready = self.progress_mut(from).is_some_and(|progress| {
-            let is_sent = matches!(progress.mode, Mode::Replicate(_)) && progress.next > last;
-            progress.matched == last || (trusts_link && is_sent)
+            let has_sent_all = matches!(progress.mode, Mode::Replicate(_)) && progress.next > last;
+            progress.matched == last || (trusts_link && has_sent_all)
         });
         if let Some(transfer) = &mut self.leadership_transfer
             && transfer.target == from

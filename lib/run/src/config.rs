@@ -2,6 +2,7 @@
 //!
 //! A node has three threads. `run-core` steps the machine (`driver.rs`) and runs the tasks of its
 //! links (`links.rs`), `run-disk` writes the log, and `run-worker` does the machine's jobs.
+//! They share an `Ending`, in which the first one that fails leaves the reason for the node's end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -14,6 +15,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use synod_machine::{Mono, Never, NoWorker, NodeId, Output, Ticket, Worker};
+use synod_storage::wal::Log;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -242,6 +244,7 @@ impl Config {
         let start = Instant::now();
         let ending = Ending::default();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        // Tokio's sockets can only be made within a runtime.
         let entered = runtime.enter();
         let listener = tokio::net::TcpListener::from_std(listener)?;
         let socket = tokio::net::UdpSocket::from_std(socket)?;
@@ -250,34 +253,21 @@ impl Config {
 
         // The driver gets notices from the other threads and commands from the handle. It sends
         // requests to the disk, jobs to the worker, and events to the handle.
-        let (notices, noticed) = mpsc::unbounded_channel();
-        let (commands, submitted) = mpsc::channel(COMMANDS_MAX);
-        let (disk, requests) = std::sync::mpsc::channel();
-        let (jobs, given) = std::sync::mpsc::channel();
-        let (emitted, events) = Receiver::new(&ending);
+        let (notices, notice_receiver) = mpsc::unbounded_channel();
+        let (commands, command_receiver) = mpsc::channel(COMMANDS_MAX);
+        let (disk, request_receiver) = std::sync::mpsc::channel();
+        let (jobs, job_receiver) = std::sync::mpsc::channel();
+        let (event_sender, events) = Receiver::new(&ending);
 
-        let disk_notices = notices.clone();
-        let disk_links = Arc::clone(&links);
-        let disk_thread = spawn("run-disk", &ending, notices.clone(), move || {
-            let synced = |ticket, bytes| {
-                // Without a receiver the node is stopping.
-                let _ = disk_notices.send(Notice::Synced(ticket, bytes));
-            };
-            let Some((log, folder)) = log else {
-                discard(&requests, synced);
-                return Ok(());
-            };
-            disk::write(log, &folder, &requests, synced, &disk_links.monitor)
-                .map_err(|error| error.to_string())
-        })?;
+        let disk_thread = spawn_disk_thread(log, request_receiver, &links, &notices, &ending)?;
         let worker_notices = notices.clone();
         let worker_thread = spawn("run-worker", &ending, notices.clone(), move || {
-            work(worker, &given, &worker_notices, start);
+            work(worker, &job_receiver, &worker_notices, start);
             Ok(())
         })?;
 
-        let out = Outputs { links: Arc::clone(&links), disk, jobs, events: emitted };
-        let mut inputs = Inputs { notices: noticed, commands: submitted, arrivals };
+        let out = Outputs { links: Arc::clone(&links), disk, jobs, events: event_sender };
+        let mut inputs = Inputs { notices: notice_receiver, commands: command_receiver, arrivals };
         let core_links = Arc::clone(&links);
         let core_ending = Arc::clone(&ending);
         let Config { names, wall_error, .. } = self;
@@ -330,7 +320,8 @@ impl Config {
     ) -> Result<(Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>), Error> {
         let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref());
         let life = Life::from_le_bytes(random());
-        // The gate is the node's guard together with its file.
+        // The gate is the node's guard together with its file. Its error is returned only at the
+        // end, so a wrong advertised address is reported first.
         let gate = match &self.data {
             Some(folder) if self.is_guarded => Gate::open(folder, self.me, &self.guard, life, durable)
                 .map(Some)
@@ -430,6 +421,30 @@ async fn serve(
             },
         }
     }
+}
+
+/// Starts the thread that writes the log. `log` comes with its folder, and is `None` for a node
+/// without a data directory.
+fn spawn_disk_thread<M: Portable>(
+    log: Option<(Log, PathBuf)>,
+    requests: std::sync::mpsc::Receiver<Vec<disk::Request>>,
+    links: &Arc<Links>,
+    notices: &mpsc::UnboundedSender<Notice<M>>,
+    ending: &Ending,
+) -> io::Result<JoinHandle<()>> {
+    let disk_notices = notices.clone();
+    let links = Arc::clone(links);
+    spawn("run-disk", ending, notices.clone(), move || {
+        let synced = |ticket, bytes| {
+            // Without a receiver the node is stopping.
+            let _ = disk_notices.send(Notice::Synced(ticket, bytes));
+        };
+        let Some((log, folder)) = log else {
+            discard(&requests, synced);
+            return Ok(());
+        };
+        disk::write(log, &folder, &requests, synced, &links.monitor).map_err(|error| error.to_string())
+    })
 }
 
 /// Stands in for the disk of a node that has none. It reports each write as durable at once.

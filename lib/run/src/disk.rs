@@ -68,29 +68,13 @@ pub(crate) fn open<W: DeserializeOwned>(
     me: NodeId,
 ) -> Result<(Log, Vec<W>, Ticket), Box<dyn std::error::Error>> {
     let owner = format!("format 1, node {me} of {group}");
-    let file = folder.join("owner");
-    let path = folder.join("log");
-    let has_no_log = || fs::read_dir(&path).map_or(true, |mut files| files.next().is_none());
-    let is_new = match fs::read_to_string(&file) {
-        Ok(found) if found.trim_end() != owner.trim_end() => {
-            let found = found.trim_end();
-            return Err(
-                format!("expected `{owner}`, found `{found}`; give each node its own directory").into()
-            );
-        }
-        Ok(_) if has_no_log() => {
-            return Err(
-                "the folder `log` is missing or empty; restore it, or add a node with a new id".into()
-            );
-        }
-        Ok(_) => false,
-        Err(error) if error.kind() == ErrorKind::NotFound => true,
-        Err(error) => return Err(error.into()),
-    };
+    let log_folder = folder.join("log");
+    let is_new = check_owner(folder, &owner, &log_folder)?;
 
-    fs::create_dir_all(&path)?;
+    fs::create_dir_all(&log_folder)?;
     // The log locks the directory, so only one process gets as far as naming the owner.
-    let (log, recovered) = Log::open(&path, LogOptions::default())?;
+    let (log, recovered) = Log::open(&log_folder, LogOptions::default())?;
+    // Records are numbered from 1, so the ticket 0 stands for a log without writes.
     let durable = Ticket(recovered.next_number().0 - 1);
     if is_new && durable != Ticket(0) {
         return Err("the log has writes, but the file `owner` is missing; restore it".into());
@@ -112,6 +96,25 @@ pub(crate) fn open<W: DeserializeOwned>(
         saved.push(decode(&bytes).ok_or_else(unknown)?);
     }
     Ok((log, saved, durable))
+}
+
+/// Returns whether the directory is new, which it is while it has no file `owner`. Fails if that
+/// file has another text than the expected `owner`, or is there without a log.
+fn check_owner(folder: &Path, owner: &str, log_folder: &Path) -> Result<bool, Box<dyn std::error::Error>> {
+    let found = match fs::read_to_string(folder.join("owner")) {
+        Ok(found) => found,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(true),
+        Err(error) => return Err(error.into()),
+    };
+    let found = found.trim_end();
+    if found != owner.trim_end() {
+        return Err(format!("expected `{owner}`, found `{found}`; give each node its own directory").into());
+    }
+    let has_no_log = fs::read_dir(log_folder).map_or(true, |mut files| files.next().is_none());
+    if has_no_log {
+        return Err("the folder `log` is missing or empty; restore it, or add a node with a new id".into());
+    }
+    Ok(false)
 }
 
 /// The disk's thread. It appends what has been requested, with one sync for each batch, and then

@@ -4,7 +4,11 @@
 //! A peer's address is *configured* or *learned*, and a configured one has priority. A node learns
 //! addresses from the packets that it receives, and by asking its peers (`Where` and `At`). A
 //! *seed* is an address to begin with. A node that *discovers* asks its seeds who they are (`Who`
-//! and `Here`).
+//! and `Here`). A learned address that is tried and stays silent is in *doubt*: the peers are then
+//! asked for it, and only then may their answer replace it.
+//!
+//! A small message travels in a UDP datagram if it can. All others wait in the peer's `Queue`,
+//! and travel on a stream.
 //!
 //! An [`Envelope`] is an optional part of a packet. The first release cannot read it, so a node
 //! sends one only to peers that are known to read it. A *life* is one process of a node. The
@@ -336,7 +340,7 @@ impl Links {
         let fits_datagram = !self.style.is_ordered && message.len() <= DATAGRAM_BYTES_MAX;
         if fits_datagram
             && let Some(address) = self.address(to)
-            && let Some(is_enveloped) = self.form(to)
+            && let Some(is_enveloped) = self.uses_envelopes(to)
         {
             self.tried(to);
             let envelope = is_enveloped.then(|| self.envelope(Some(to)));
@@ -356,7 +360,7 @@ impl Links {
     }
 
     /// Whether a datagram for a peer has an envelope. `None` if a stream has to be opened first.
-    fn form(&self, peer: NodeId) -> Option<bool> {
+    fn uses_envelopes(&self, peer: NodeId) -> Option<bool> {
         let state = self.state();
         match (&self.gate, self.style) {
             (None, Style { discovers: true, .. }) => Some(true),
@@ -425,19 +429,7 @@ impl Links {
         match header {
             Header::Datagram if self.style.is_ordered => self.monitor.refuse(source.ip()),
             Header::Datagram if !self.admits(from, envelope) => self.call_out(source, Header::Ungreeted),
-            Header::Datagram => {
-                self.heard(from, source, envelope);
-                if envelope.is_none() && self.form(from) == Some(true) {
-                    // The peer may have gone back to the first release. The next stream will show
-                    // that.
-                    self.state().reads_envelopes.remove(&from);
-                }
-                if self.reads(from, envelope) {
-                    let message = Some(payload.to_vec());
-                    let room = self.reserve(payload).await;
-                    self.deliver(Arrival { from, message, room });
-                }
-            }
+            Header::Datagram => self.on_message(from, source, envelope, payload).await,
             Header::Where(node) => {
                 if let Some(address) = self.address(node) {
                     self.send_control(from, source, Header::At(node, address));
@@ -450,23 +442,43 @@ impl Links {
             }
             // A node is often among its own seeds.
             Header::Who | Header::Here if from == self.me => self.state().is_own_seed = true,
-            Header::Who | Header::Here => {
-                // A life that the guard does not admit may be a copy of a node that still runs. It
-                // must not take over that node's address before the guards have met.
-                if self.admits(from, envelope) || self.has_yet_to_meet(from) {
-                    self.heard(from, source, envelope);
-                } else {
-                    self.hear_of(from, advertised_or(envelope, source));
-                }
-                if matches!(header, Header::Who) {
-                    self.call_out(source, Header::Here);
-                } else {
-                    let room = self.reserve(&[]).await;
-                    self.deliver(Arrival { from, message: None, room });
-                }
+            Header::Who => {
+                self.learn_address(from, source, envelope);
+                self.call_out(source, Header::Here);
+                self.greet(from);
+            }
+            Header::Here => {
+                self.learn_address(from, source, envelope);
+                let room = self.reserve(&[]).await;
+                self.deliver(Arrival { from, message: None, room });
                 self.greet(from);
             }
             _ => self.monitor.refuse(source.ip()),
+        }
+    }
+
+    /// Passes the message of an admitted peer to the machine, unless its version is too old.
+    async fn on_message(&self, from: NodeId, source: SocketAddr, envelope: Option<Envelope>, payload: &[u8]) {
+        self.heard(from, source, envelope);
+        if envelope.is_none() && self.uses_envelopes(from) == Some(true) {
+            // The peer may have gone back to the first release. The next stream will show that.
+            self.state().reads_envelopes.remove(&from);
+        }
+        if self.reads(from, envelope) {
+            let message = Some(payload.to_vec());
+            let room = self.reserve(payload).await;
+            self.deliver(Arrival { from, message, room });
+        }
+    }
+
+    /// Learns the address of a peer that has sent `Who` or `Here`.
+    fn learn_address(&self, from: NodeId, source: SocketAddr, envelope: Option<Envelope>) {
+        // A life that the guard does not admit may be a copy of a node that still runs. It must not
+        // take over that node's address before the guards have met.
+        if self.admits(from, envelope) || self.has_yet_to_meet(from) {
+            self.heard(from, source, envelope);
+        } else {
+            self.hear_of(from, advertised_or(envelope, source));
         }
     }
 

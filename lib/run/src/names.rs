@@ -73,19 +73,30 @@ fn usable(found: impl Iterator<Item = SocketAddr>, listen: SocketAddr) -> Vec<So
     usable
 }
 
+/// Whose address a name stands for.
+#[derive(Clone, Copy)]
+enum Owner {
+    /// This node, which advertises the name.
+    Me,
+    Peer(NodeId),
+    /// A seed. `is_only` says that the node has no other.
+    Seed {
+        is_only: bool,
+    },
+}
+
 /// Looks up all names again and again, each by itself, since a lookup can take long.
 pub(crate) async fn follow(links: Arc<Links>, names: Names) {
-    // A node that is its only seed expects no other answer.
-    let is_alone = names.seeds.len() == 1;
+    let is_only = names.seeds.len() == 1;
     let mut tasks = JoinSet::new();
     for (peer, name) in names.peers.into_iter().filter(|(peer, _)| *peer != links.me) {
-        tasks.spawn(follow_one(Arc::clone(&links), Some(peer), name, is_alone));
+        tasks.spawn(follow_one(Arc::clone(&links), Owner::Peer(peer), name));
     }
     if let Some(name) = names.advertised {
-        tasks.spawn(follow_one(Arc::clone(&links), Some(links.me), name, is_alone));
+        tasks.spawn(follow_one(Arc::clone(&links), Owner::Me, name));
     }
     for name in names.seeds {
-        tasks.spawn(follow_one(Arc::clone(&links), None, name, is_alone));
+        tasks.spawn(follow_one(Arc::clone(&links), Owner::Seed { is_only }, name));
     }
     if names.is_anonymous {
         tasks.spawn(async move {
@@ -98,9 +109,9 @@ pub(crate) async fn follow(links: Arc<Links>, names: Names) {
     tasks.join_all().await;
 }
 
-/// Resolves one name for ever. It is the advertised name if `peer` is this node, and that of a seed
-/// if `peer` is `None`. `is_alone` says that the node has only one seed.
-async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_alone: bool) {
+/// Resolves one name for ever. The order of its addresses may change with each lookup, so a known
+/// address stays as long as it is among them.
+async fn follow_one(links: Arc<Links>, owner: Owner, name: String) {
     let began = Instant::now();
     let mut pause = PAUSE_MIN;
     // Until the socket is known to be writable, datagrams would be dropped.
@@ -108,36 +119,41 @@ async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_al
     loop {
         let found = tokio::net::lookup_host(name.as_str()).await.into_iter().flatten();
         let found = usable(found, links.listen);
-        match (peer, found.first()) {
-            (Some(peer), Some(address)) if peer == links.me => {
+        match (owner, found.first()) {
+            (Owner::Me, Some(address)) => {
                 let mut state = links.state();
                 if state.advertised.is_none_or(|known| !found.contains(&known)) {
                     state.advertised = Some(*address);
                 }
             }
-            (Some(peer), Some(address)) => {
-                // The order of a name's addresses may change with each lookup, so the known one
-                // stays as long as it is among them.
+            (Owner::Peer(peer), Some(address)) => {
                 if links.address(peer).is_none_or(|known| !found.contains(&known)) {
                     links.state().configured.insert(peer, *address);
                 }
                 links.greet(peer);
             }
-            (Some(peer), None) => links.monitor.warn("names not resolved", Warning::Unresolved(peer)),
-            (None, _) => {
-                for address in found {
-                    links.call_out(address, Header::Who);
-                }
-                let silence = links.state().heard_at.unwrap_or(began).elapsed();
-                if silence > SILENCE_MAX && !(is_alone && links.state().is_own_seed) {
-                    links.monitor.warn("seeds without an answer", Warning::NoSeedAnswers);
-                } else {
-                    links.monitor.clear(Warning::NoSeedAnswers);
-                }
-            }
+            (Owner::Me, None) => links.monitor.warn("names not resolved", Warning::Unresolved(links.me)),
+            (Owner::Peer(peer), None) => links.monitor.warn("names not resolved", Warning::Unresolved(peer)),
+            (Owner::Seed { is_only }, _) => ask_seed(&links, &found, is_only, began),
         }
         tokio::time::sleep(pause).await;
         pause = PAUSE_MAX.min(pause * 2);
+    }
+}
+
+/// Asks who listens at the addresses of a seed, and warns while no other node is heard. The silence
+/// counts from `began` until the first one is.
+fn ask_seed(links: &Links, addresses: &[SocketAddr], is_only_seed: bool, began: Instant) {
+    for address in addresses {
+        links.call_out(*address, Header::Who);
+    }
+    let silence = links.state().heard_at.unwrap_or(began).elapsed();
+    // A node that is its only seed expects no other answer.
+    let is_alone = || is_only_seed && links.state().is_own_seed;
+    if silence > SILENCE_MAX && !is_alone() {
+        links.monitor.warn("seeds without an answer", Warning::NoSeedAnswers);
+    } else {
+        links.monitor.clear(Warning::NoSeedAnswers);
     }
 }
 

@@ -130,8 +130,9 @@ impl Cipher {
         envelope: Option<Envelope>,
         payload: &[u8],
     ) -> Vec<u8> {
-        // `form` is what the envelope adds to the first byte.
-        let (form, to) = if envelope.is_some() { (ENVELOPED, ANYBODY) } else { (0, to) };
+        let form_offset = if envelope.is_some() { ENVELOPED } else { 0 };
+        let covered_receiver = if envelope.is_some() { ANYBODY } else { to };
+        // Appends the body to the bytes that come before it.
         let with_body = |start| {
             let mut packet = encode(&(self.me, header), start);
             if let Some(envelope) = &envelope {
@@ -142,19 +143,19 @@ impl Cipher {
         };
         let mut packet = Vec::with_capacity(OVERHEAD_BYTES_MAX + payload.len());
         let Some(key) = &self.key else {
-            packet.push(PLAIN + form);
+            packet.push(PLAIN + form_offset);
             let mut packet = with_body(packet);
-            packet.extend(self.checksum(to, &packet[1..]));
+            packet.extend(self.checksum(covered_receiver, &packet[1..]));
             return packet;
         };
 
-        packet.push(ENCRYPTED + form);
+        packet.push(ENCRYPTED + form_offset);
         packet.extend(self.nonce_prefix);
         packet.extend(self.nonce_count.fetch_add(1, Ordering::Relaxed).to_le_bytes());
         let mut packet = with_body(packet);
         let (clear, body) = packet.split_at_mut(CLEAR_BYTES);
         let nonce = Nonce::try_assume_unique_for_key(&clear[1..]).expect("a nonce has this length");
-        let tag = key.seal_in_place_separate_tag(nonce, Aad::from(to.0.to_le_bytes()), body);
+        let tag = key.seal_in_place_separate_tag(nonce, Aad::from(covered_receiver.0.to_le_bytes()), body);
         packet.extend_from_slice(tag.expect("a packet is short enough for the cipher").as_ref());
         packet
     }
@@ -162,15 +163,16 @@ impl Cipher {
     /// Opens an intact packet of this group. One with an envelope may be for another node.
     pub(crate) fn open<'a>(&self, packet: &'a mut [u8]) -> Option<Packet<&'a [u8]>> {
         let has_envelope = *packet.first()? > PLAIN;
-        let (form, to) = if has_envelope { (ENVELOPED, ANYBODY) } else { (0, self.me) };
+        let form_offset = if has_envelope { ENVELOPED } else { 0 };
+        let covered_receiver = if has_envelope { ANYBODY } else { self.me };
         let body = if let Some(key) = &self.key {
             let (clear, body) = packet.split_at_mut_checked(CLEAR_BYTES)?;
-            let nonce = clear.strip_prefix(&[ENCRYPTED + form])?;
+            let nonce = clear.strip_prefix(&[ENCRYPTED + form_offset])?;
             let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
-            &*key.open_in_place(nonce, Aad::from(to.0.to_le_bytes()), body).ok()?
+            &*key.open_in_place(nonce, Aad::from(covered_receiver.0.to_le_bytes()), body).ok()?
         } else {
-            let (body, checksum) = packet.strip_prefix(&[PLAIN + form])?.split_last_chunk()?;
-            if *checksum != self.checksum(to, body) {
+            let (body, checksum) = packet.strip_prefix(&[PLAIN + form_offset])?.split_last_chunk()?;
+            if *checksum != self.checksum(covered_receiver, body) {
                 return None;
             }
             body

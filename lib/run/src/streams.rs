@@ -3,6 +3,11 @@
 //! The numbers belong to a pair of processes and not to a connection, so a message that is resent
 //! after a broken connection arrives only once.
 //!
+//! A message stays in the dialer's queue until it is acknowledged. Suppose that the messages 7, 8
+//! and 9 have been written when a connection breaks. If the next connection reaches the same
+//! process, and that expects 9, then 7 and 8 leave the queue, and 9 is sent again. If it reaches a
+//! new process of the peer, all three are dropped, because the old one may have taken them.
+//!
 //! A connection begins with `Hello` and `Ack`, whose one byte of payload says whether the sender
 //! has a guard. The first release neither sends nor reads that byte. If both ends have guards, each
 //! then sends its greeting. If both have sent the byte, the dialer sends `Here`, and its packets
@@ -68,6 +73,8 @@ fn frame(links: &Links, to: NodeId, is_enveloped: bool, header: Header, payload:
     out
 }
 
+/// Reads one packet. The limit on its length allows for the largest overhead, so the one byte of a
+/// connection's first packet passes even if `payload_bytes_max` is 0.
 async fn read_frame(
     links: &Links,
     stream: &mut (impl AsyncRead + Unpin),
@@ -150,31 +157,61 @@ pub(crate) async fn accept(links: Arc<Links>, listener: TcpListener) {
 async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> io::Result<Infallible> {
     stream.set_nodelay(true)?;
     let mut stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
-    let hello = timeout(HANDSHAKE_TIMEOUT, read_frame(links, &mut stream, 0)).await??;
+    let caller = answer_hello(links, &mut stream, source).await?;
+    receive_messages(links, &mut stream, caller).await
+}
+
+/// The dialer of a connection, as the acceptor knows it.
+#[derive(Clone, Copy)]
+struct Caller {
+    peer: NodeId,
+    lives: Lives,
+}
+
+/// The frame that tells the caller which message is expected next.
+fn ack_frame(links: &Links, Caller { peer, lives }: Caller, payload: &[u8]) -> Vec<u8> {
+    let next = *links.state().expected.entry((peer, lives.dialer)).or_default();
+    frame(links, peer, false, Header::Ack { lives, next }, payload)
+}
+
+/// The acceptor's side of the handshake.
+async fn answer_hello(
+    links: &Links,
+    stream: &mut BufReader<&mut TcpStream>,
+    source: SocketAddr,
+) -> io::Result<Caller> {
+    let hello = timeout(HANDSHAKE_TIMEOUT, read_frame(links, stream, 0)).await??;
     let Header::Hello { life, port } = hello.header else { return Err(refused()) };
     let peer = hello.from;
     // The peer is reached at the port on which it listens, not at that of this connection.
     let source = SocketAddr::new(source.ip(), port);
-    let lives = Lives { dialer: life, acceptor: links.life };
+    let caller = Caller { peer, lives: Lives { dialer: life, acceptor: links.life } };
     if links.is_misdirected(hello.envelope, source) {
         return Err(ErrorKind::NotFound.into());
     }
 
-    let ack = |payload: &[u8]| {
-        let next = *links.state().expected.entry((peer, life)).or_default();
-        frame(links, peer, false, Header::Ack { lives, next }, payload)
-    };
-    stream.write_all(&ack(&opening(links))).await?;
-    greet(links, peer, &hello.payload, &mut stream).await?;
-    if !hello.payload.is_empty() {
+    stream.write_all(&ack_frame(links, caller, &opening(links))).await?;
+    greet(links, peer, &hello.payload, stream).await?;
+    let sends_envelopes = !hello.payload.is_empty();
+    if sends_envelopes {
         // This packet has the envelope that `Hello` may lack.
-        let here = timeout(ACCEPTOR_SILENCE_MAX, read_frame(links, &mut stream, 0)).await??;
+        let here = timeout(ACCEPTOR_SILENCE_MAX, read_frame(links, stream, 0)).await??;
         links.heard(peer, source, here.envelope);
+        // This call only notes the version of the peer's messages.
         links.reads(peer, here.envelope);
     } else {
         links.heard(peer, source, None);
     }
+    Ok(caller)
+}
 
+/// Delivers and acknowledges the caller's messages until the connection ends.
+async fn receive_messages(
+    links: &Links,
+    stream: &mut BufReader<&mut TcpStream>,
+    caller: Caller,
+) -> io::Result<Infallible> {
+    let Caller { peer, lives } = caller;
     // The bytes that were received since the last acknowledgement.
     let mut unacknowledged = 0;
     let mut ack_due = Instant::now();
@@ -182,12 +219,15 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
         // An acknowledgement is sent when it is due, or if nothing more arrives until then. Under a
         // steady load there is always more to read, so the timeout alone would never pass.
         let is_due = unacknowledged >= WRITE_BYTES || Instant::now() >= ack_due;
-        if unacknowledged > 0 && (is_due || timeout_at(ack_due, stream.fill_buf()).await.is_err()) {
-            unacknowledged = 0;
-            stream.write_all(&ack(&[])).await?;
+        if unacknowledged > 0 {
+            let acknowledges_now = is_due || timeout_at(ack_due, stream.fill_buf()).await.is_err();
+            if acknowledges_now {
+                unacknowledged = 0;
+                stream.write_all(&ack_frame(links, caller, &[])).await?;
+            }
         }
 
-        let read = timeout(ACCEPTOR_SILENCE_MAX, read_frame(links, &mut stream, VALUE_BYTES_MAX));
+        let read = timeout(ACCEPTOR_SILENCE_MAX, read_frame(links, stream, VALUE_BYTES_MAX));
         let Packet { from, header, envelope, payload: message } = read.await??;
         let number = match header {
             Header::Numbered { lives: between, number } if from == peer && between == lives => number,
@@ -209,7 +249,7 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
         // An older connection may still carry the same messages, so only the expected number
         // counts.
         let mut state = links.state();
-        let expected = state.expected.entry((peer, life)).or_default();
+        let expected = state.expected.entry((peer, lives.dialer)).or_default();
         if number == *expected {
             *expected += 1;
             state.heard_at = Some(std::time::Instant::now());
@@ -262,35 +302,45 @@ impl Dialer {
                 dialer.links.ask_for(peer);
                 sleep(pause).await;
             }
-            if dialer.dial(&filled).await {
+            let was_opened = dialer.dial(&filled).await;
+            if was_opened {
                 pause = RETRY_MIN;
             }
 
             // The pause reaches its maximum after about a second of failed attempts.
             let is_unreachable = pause == RETRY_MAX;
-            if is_unreachable && dialer.queue(|queue| queue.messages.is_empty()) {
-                // Only a greeting is due. It is given up for a node whose address was only learned,
-                // which may have left for good.
-                let is_configured = dialer.links.state().configured.contains_key(&peer);
-                if !is_configured {
-                    dialer.queue(|queue| queue.is_greeting_due = false);
-                }
-                let _ = timeout(GREETING_RETRY, filled.notified()).await;
-                continue;
-            }
             if is_unreachable {
+                let has_only_greeting = dialer.queue(|queue| queue.messages.is_empty());
+                if has_only_greeting {
+                    dialer.put_off_greeting(&filled).await;
+                    continue;
+                }
                 dialer.links.monitor.warn("connections not opened", Warning::Unreachable(peer));
-            }
-            if is_unreachable && !dialer.links.style.is_reliable {
-                // The messages would be outdated when the peer returns. The next message gets a new
-                // queue and a new task, which learns the next number from the peer.
-                let lost = dialer.links.state().queues.remove(&peer).map_or(0, |queue| queue.messages.len());
-                dialer.links.monitor.count("messages dropped for an unreachable peer", lost as u64);
-                return;
+                if !dialer.links.style.is_reliable {
+                    dialer.drop_queue();
+                    return;
+                }
             }
             sleep(pause).await;
             pause = RETRY_MAX.min(pause * 2);
         }
+    }
+
+    /// Waits after a greeting has not reached the peer. The greeting is given up for a node whose
+    /// address was only learned, which may have left for good.
+    async fn put_off_greeting(&self, filled: &Notify) {
+        let is_configured = self.links.state().configured.contains_key(&self.peer);
+        if !is_configured {
+            self.queue(|queue| queue.is_greeting_due = false);
+        }
+        let _ = timeout(GREETING_RETRY, filled.notified()).await;
+    }
+
+    /// Drops the messages, which would be outdated when the peer returns. The next message gets a
+    /// new queue and a new task, which learns the next number from the peer.
+    fn drop_queue(&self) {
+        let lost = self.links.state().queues.remove(&self.peer).map_or(0, |queue| queue.messages.len());
+        self.links.monitor.count("messages dropped for an unreachable peer", lost as u64);
     }
 
     fn queue<T>(&self, act: impl FnOnce(&mut Queue) -> T) -> T {
@@ -340,7 +390,7 @@ impl Dialer {
         links.state().doubts.remove(&peer);
 
         let written = self.written.load(Relaxed);
-        // The number of messages at the front of the queue that are done with.
+        // The number of messages that leave the front of the queue.
         let done = match self.position {
             Some(known) if known.life == life => next.checked_sub(known.first).ok_or_else(refused)? as usize,
             // The peer's last process may have taken these, so they must not be sent again.

@@ -1,6 +1,7 @@
 //! Lists the changes in a backup. The pieces have all that is needed, so no snapshot is unpacked.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use synod_cli_support::progress::ProgressLine;
@@ -48,6 +49,30 @@ pub fn list(
 
     // `Restore::plan` makes its own listing, so it may have found a revision that ours lacks.
     let line = listed_again(&archive, line)?;
+    let revisions = revisions_to_list(&line, period, from, to)?;
+    let mut reader = Reader {
+        archive: &archive,
+        range,
+        at: *revisions.start() - 1,
+        last: *revisions.end(),
+        marks: VecDeque::new(),
+        problem: None,
+        report,
+    };
+    reader.run(line.clone())?;
+
+    let remark = remark_on_open_ends(&line, &lines, period);
+    reader.report.finish(Scope { revisions, line: Some(line.number), remark })
+}
+
+/// The revisions of `period`, if the line reaches over them. `from` and `to` are the revisions that
+/// its moments stand for. Without a moment, the period goes to that end of the line.
+fn revisions_to_list(
+    line: &Line,
+    period: Period,
+    from: Option<Revision>,
+    to: Option<Revision>,
+) -> Result<RangeInclusive<Revision>, Failure> {
     let files = line.pieces.iter().chain(&line.snapshots);
     // The first revision whose changes the line can have.
     let oldest = files.map(|file| file.from.revision + 1).min().unwrap_or(1);
@@ -57,37 +82,32 @@ pub fn list(
     if let (Some(from), Some(to)) = (from, to) {
         check_order(from, to)?;
     }
-    // `from.max(to)` is the higher one of the revisions that were given.
-    if first < oldest || last < oldest - 1 || from.max(to) > Some(newest) {
+
+    let is_too_early = first < oldest || last < oldest - 1;
+    let is_too_late = from.is_some_and(|from| from > newest) || last > newest;
+    if is_too_early || is_too_late {
         return Err(Failure::refused(format!(
             "line {} of the backup has the changes after revision {}, and up to revision {newest}",
             line.number,
             oldest - 1
         )));
     }
+    Ok(first..=last)
+}
 
-    let mut reader = Reader {
-        archive: &archive,
-        range,
-        at: first - 1,
-        last,
-        marks: VecDeque::new(),
-        problem: None,
-        report,
-    };
-    reader.run(line.clone())?;
-
+/// Tells the user where the line ends if `period` has no end, and names an earlier one of `lines`
+/// if it has no beginning.
+fn remark_on_open_ends(line: &Line, lines: &[Line], period: Period) -> Option<String> {
     let mut remarks = Vec::new();
-    if to.is_none() {
+    if period.to.is_none() {
         remarks.push(format!("The line ends at {}.", time_and_age(line.millis())));
     }
-    if from.is_none()
+    if period.from.is_none()
         && let Some(earlier) = lines.iter().rfind(|other| other.number < line.number && !other.is_empty())
     {
         remarks.push(format!("Line {} has earlier changes; see --line.", earlier.number));
     }
-    let remark = (!remarks.is_empty()).then(|| remarks.join(" "));
-    reader.report.finish(Scope { revisions: first..=last, line: Some(line.number), remark })
+    (!remarks.is_empty()).then(|| remarks.join(" "))
 }
 
 fn listed_again(archive: &Archive, line: &Line) -> Result<Line, Failure> {
@@ -111,16 +131,25 @@ struct Reader<'a> {
     report: Report,
 }
 
+/// How a pass over the pieces of one listing has ended.
+enum Pass {
+    Complete,
+    /// A piece has vanished. A new listing may find its replacement.
+    PieceVanished,
+}
+
 impl Reader<'_> {
     fn run(&mut self, mut line: Line) -> Result<(), Failure> {
         self.read_earlier_marks(&line);
-        let mut listings = 0;
+        let mut listings_without_progress = 0;
         loop {
             let before = self.at;
-            if self.read(&line, listings == LISTINGS_MAX)? {
-                break;
+            let is_last_listing = listings_without_progress == LISTINGS_MAX;
+            match self.read_pieces(&line, is_last_listing)? {
+                Pass::Complete => break,
+                Pass::PieceVanished if self.at > before => listings_without_progress = 0,
+                Pass::PieceVanished => listings_without_progress += 1,
             }
-            listings = if self.at > before { 0 } else { listings + 1 };
             line = listed_again(self.archive, &line)?;
         }
         self.skip_to(self.last)
@@ -145,9 +174,9 @@ impl Reader<'_> {
         }
     }
 
-    /// Lists the changes of the line's pieces. Returns false if it has stopped at a vanished piece,
-    /// for which a new listing may find a replacement. With `is_final` it goes on instead.
-    fn read(&mut self, line: &Line, is_final: bool) -> Result<bool, Failure> {
+    /// Lists the changes of the line's pieces. It stops at a vanished piece, except in the last
+    /// listing.
+    fn read_pieces(&mut self, line: &Line, is_last_listing: bool) -> Result<Pass, Failure> {
         // Small pieces that a merged one has replaced are wanted too, in case that one is damaged.
         let is_wanted = |piece: &&File| {
             piece.from.revision < piece.to.revision
@@ -165,7 +194,7 @@ impl Reader<'_> {
                 _ if piece.to.revision <= self.at => {}
                 Ok(frames) => self.add_piece(piece, &frames)?,
                 Err(Unread::Failed(failure)) => return Err(failure),
-                Err(Unread::Missing) if !is_final => return Ok(false),
+                Err(Unread::Missing) if !is_last_listing => return Ok(Pass::PieceVanished),
                 Err(unread) => {
                     self.problem.get_or_insert_with(|| unread.describe(piece));
                 }
@@ -176,7 +205,7 @@ impl Reader<'_> {
                 progress.show(&format!("Reading changes: revision {} of {}", self.at, self.last));
             }
         }
-        Ok(true)
+        Ok(Pass::Complete)
     }
 
     fn add_piece(&mut self, piece: &File, frames: &[Frame]) -> Result<(), Failure> {

@@ -3,6 +3,9 @@
 //! A watch has no end, so the reader must find out when it has all events up to the last revision.
 //! It learns that from the server's reports of progress. Where those cannot be trusted, it watches
 //! all keys, so that the last revision has an event for certain.
+//!
+//! After a broken connection, a new watch repeats the revision in which the list has stopped. The
+//! reader counts the events within each revision (`Place`), so that it lists none twice.
 
 use synod_api::etcdserverpb::StatusRequest;
 use synod_api::mvccpb::Event;
@@ -32,13 +35,16 @@ pub async fn list(past: Past<'_>, period: Period, report: Report) -> Result<Exit
     // A server without times is probably etcd. Many of its versions lose the deletions of the
     // compacted revision itself, so the list begins one revision later.
     let skipped = if times.is_none() { 1 } else { 0 };
+    // The oldest revision that can be listed, and the first one that is wanted.
     let oldest = (past.oldest().await? + skipped).max(FIRST_CHANGE);
     let first = from.map_or(oldest, |from| period.first(from).max(FIRST_CHANGE));
     let is_compacted = oldest > FIRST_CHANGE;
     if first < oldest {
         return Err(past.compacted(first, oldest).await);
     }
-    if from.is_none() && period.to.is_some() && is_compacted && last < oldest {
+    // Without `--from` the list adapts to the history, but `--to` must still lie within that.
+    let names_only_end = from.is_none() && period.to.is_some();
+    if names_only_end && is_compacted && last < oldest {
         return Err(past.compacted(last, oldest).await);
     }
 
@@ -72,7 +78,7 @@ fn is_mended(version: &str) -> bool {
     }
 }
 
-/// A place among the events of a watch.
+/// A place among the events of a watch. Places are ordered by revision, and then by `events`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     revision: Revision,
@@ -82,7 +88,7 @@ struct Place {
 
 struct Reader<'a> {
     past: Past<'a>,
-    /// `None` if the server knows no times.
+    /// The times of the revisions; `None` if the server knows none.
     times: Option<Times<'a>>,
     /// Whether a report of progress proves that all earlier events have come.
     trusts_progress: bool,
@@ -154,7 +160,8 @@ impl Reader<'_> {
             *at = Place { revision: version.mod_revision, events: 0 };
         }
         at.events += 1;
-        if *at <= self.place || at.revision > self.last {
+        let is_repeated = *at <= self.place;
+        if is_repeated || at.revision > self.last {
             return Ok(());
         }
         if self.past.range.contains(&version.key) {

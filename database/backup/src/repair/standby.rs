@@ -1,5 +1,7 @@
-//! Reads a standby through a snapshot. Its keys then stand still, and come with the revision of the
-//! witness, by which the damaged member checks that they are from its own history.
+//! Reads a standby's keys, with which `synod repair` mends a damaged member of the primary.
+//!
+//! They are read from a snapshot. So they do not change meanwhile, and come with the revision of
+//! the witness, by which the damaged member checks that they are from its own history.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -31,7 +33,8 @@ pub fn read<T>(
     let founding = show_time("Unpacking the snapshot", || snapshot_file::unpack(&path, directory.path()));
     let unusable = |error: String| Failure::refused(format!("the standby's snapshot is of no use: {error}"));
     let mut founding = founding.map_err(|error| unusable(error.to_string()))?;
-    // No frames follow. The repetition only serves to get a view.
+    // A `Repetition` replays a backup's frames on an unpacked snapshot. Here there are no frames,
+    // and it only provides the view.
     let store = Repetition::begin(&mut founding).map_err(|error| unusable(error.to_string()))?;
     work(&store.view())
 }

@@ -1,4 +1,8 @@
 //! The point at which a restore ends, and the snapshot from which it gets there.
+//!
+//! A restore begins with a snapshot, at its position `to`, and replays the *chain* of pieces that
+//! follow it without a gap. A snapshot is *complete* unless a damaged member has left keys out of
+//! it. So an older one that is complete can be a better start than the newest one.
 
 use synod_client::moment::format_time;
 use synod_storage::mvcc::Revision;
@@ -39,15 +43,18 @@ impl Goal {
     /// The best snapshot to begin with, or why the line lacks the goal. That is the newest complete
     /// one before the goal if its pieces lead there, and otherwise the newest one before the goal.
     pub fn snapshot<'l>(&self, line: &'l Line) -> Result<&'l File, String> {
-        let newest =
-            line.snapshots.iter().rfind(|file| self.follows(file)).ok_or_else(|| begins_later(line))?;
-        let complete = line.last_complete(|file| self.follows(file)).map(|rank| &line.snapshots[rank]);
+        let newest = line
+            .snapshots
+            .iter()
+            .rfind(|file| self.is_at_or_after(file))
+            .ok_or_else(|| begins_later(line))?;
+        let complete = line.last_complete(|file| self.is_at_or_after(file)).map(|rank| &line.snapshots[rank]);
         // The newest one comes first if the way from the complete one has a damaged piece.
-        let is_blocked = complete.is_some_and(|complete| {
+        let has_broken_piece = complete.is_some_and(|complete| {
             let mut passed = line.snapshots.iter().filter(|file| (complete.to..newest.to).contains(&file.to));
             passed.any(|file| line.has_note(file, Note::Broken))
         });
-        let candidates = if is_blocked { [Some(newest), complete] } else { [complete, Some(newest)] };
+        let candidates = if has_broken_piece { [Some(newest), complete] } else { [complete, Some(newest)] };
         candidates
             .into_iter()
             .flatten()
@@ -55,10 +62,10 @@ impl Goal {
             .ok_or_else(|| ends_earlier(line, newest))
     }
 
-    /// Whether the goal is at or after the snapshot.
-    fn follows(&self, snapshot: &File) -> bool {
-        let is_early = self.time.is_none_or(|time| snapshot.millis <= time.millis);
-        snapshot.to.revision < self.revision || snapshot.to.revision == self.revision && is_early
+    /// Compares by revision, and within one revision by time, if the goal has one.
+    fn is_at_or_after(&self, snapshot: &File) -> bool {
+        let is_in_time = self.time.is_none_or(|time| snapshot.millis <= time.millis);
+        snapshot.to.revision < self.revision || (snapshot.to.revision == self.revision && is_in_time)
     }
 
     /// Whether the pieces lead from the snapshot to the goal's revision, and to its time.

@@ -2,6 +2,9 @@
 //!
 //! `synod snapshot restore` makes a member from the result, through `with_snapshot` and `repeat`.
 //! The commands `diff`, `undo` and `repair` only read a temporary store, through `rehearse`.
+//!
+//! The user's moment becomes a `Goal`: a revision, and the time if the user has given one. The
+//! snapshot is unpacked into a `Founding`. A `Repetition` then applies the changes to that store.
 
 pub(crate) mod goal;
 pub(crate) mod replay;
@@ -44,7 +47,9 @@ impl Restore {
     /// Finds the moment, by default the last one.
     pub fn plan(target: &Path, selection: &Selection, moment: Option<Moment>) -> Result<Restore, Failure> {
         let archive = Archive::open(target, &selection.identity)?;
-        let mut is_repeated = false;
+        // The writer may merge a piece after the listing. So if the moment is not found, the
+        // target is listed once more.
+        let mut is_second_listing = false;
         loop {
             let lines = selection.among(archive.lines()?)?;
             let line = selection::choose(&lines, moment)?;
@@ -53,17 +58,18 @@ impl Restore {
                 Some(Moment::Revision(revision)) => Ok(Goal::of_revision(revision)),
                 Some(Moment::Time(millis)) => timing::resolve(&archive, line, millis),
             };
-            let (goal, snapshot) = match goal.and_then(|goal| Ok((goal, goal.snapshot(line)?))) {
+            let found = goal.and_then(|goal| Ok((goal, goal.snapshot(line)?)));
+            let (goal, snapshot) = match found {
                 Ok(found) => found,
-                Err(problem) if is_repeated => return Err(explain(&problem, line, moment)),
-                // The writer may have merged a piece since the listing.
+                Err(problem) if is_second_listing => return Err(explain(&problem, line, moment)),
                 Err(_) => {
-                    is_repeated = true;
+                    is_second_listing = true;
                     continue;
                 }
             };
 
             let millis = match moment {
+                // The last moment is where the pieces after the snapshot end.
                 None => Some(line.chain(snapshot.to, snapshot.millis).millis),
                 Some(_) => goal.time.map(|time| time.millis),
             };
@@ -128,11 +134,10 @@ impl Restore {
             let failure = match fetched {
                 Ok(path) => match work(self, &path) {
                     Ok(result) => {
-                        for problem in unusable.into_iter().filter_map(|failure| failure.message) {
-                            note!("Warning: {problem}. The restore has begun at an earlier snapshot.");
-                        }
+                        warn_of_skipped(unusable);
                         return Ok(result);
                     }
+                    // Another snapshot can help only if this one is the cause.
                     Err(failure) => match self.damage(&path) {
                         Some(damage) => damage,
                         None => return Err(failure),
@@ -143,14 +148,9 @@ impl Restore {
             };
 
             unusable.push(failure);
-            if !self.fall_back() {
-                let mut first = unusable.swap_remove(0);
-                let advice =
-                    "No earlier snapshot leads to this moment; `synod backup verify` shows what is sound";
-                if first.exit == Exit::Bad {
-                    first.message = first.message.map(|problem| format!("{problem}. {advice}"));
-                }
-                return Err(first);
+            let has_another = self.fall_back();
+            if !has_another {
+                return Err(no_snapshot_left(unusable.swap_remove(0)));
             }
         }
     }
@@ -198,6 +198,7 @@ impl Restore {
         founding: &'f mut Founding<FjallKv>,
         needs_history: bool,
     ) -> Result<Repetition<'f, FjallKv>, Failure> {
+        // `visit` returns the highest revision that may be compacted, so this one sets no limit.
         let course =
             Course { goal: self.goal, is_strict: false, needs_history, visit: &mut |_| Ok(Revision::MAX) };
         let reached = repeat(&self.archive, &self.line, &self.snapshot, founding, course)?;
@@ -233,6 +234,22 @@ impl Restore {
             read(&store)
         })
     }
+}
+
+/// Tells the user why each of the `unusable` snapshots was passed over.
+fn warn_of_skipped(unusable: Vec<Failure>) {
+    for problem in unusable.into_iter().filter_map(|failure| failure.message) {
+        note!("Warning: {problem}. The restore has begun at an earlier snapshot.");
+    }
+}
+
+/// The error when no snapshot is left to try. It is the failure of the `first` one that was tried.
+fn no_snapshot_left(mut first: Failure) -> Failure {
+    let advice = "No earlier snapshot leads to this moment; `synod backup verify` shows what is sound";
+    if first.exit == Exit::Bad {
+        first.message = first.message.map(|problem| format!("{problem}. {advice}"));
+    }
+    first
 }
 
 /// The error for a moment that the line lacks. It adds a hint if the number that was given as a

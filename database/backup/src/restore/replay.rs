@@ -1,7 +1,13 @@
 //! Repeats the changes after a snapshot, for a restore or a verification.
 //!
+//! A *line* of a backup has snapshots and *pieces*, and a piece has frames. A *chain* is the pieces
+//! that follow a position without a gap. A position has a log index beside its revision, because
+//! users and leases change without a revision.
+//!
 //! The writer may merge pieces meanwhile. So if a piece has vanished, the target is listed again,
 //! and the repetition goes on from the position that it has reached.
+
+use std::ops::ControlFlow;
 
 use synod_cli_support::progress::ProgressLine;
 use synod_cli_support::{Failure, note};
@@ -12,10 +18,12 @@ use synod_storage::mvcc::{Revision, StoreError};
 
 use super::goal::Goal;
 use crate::archive::{Archive, Unread, damaged_snapshot};
-use crate::catalogue::{File, Line};
+use crate::catalogue::{File, Line, Position};
 
 /// The listings in a row that bring nothing, after which a piece counts as missing.
 const LISTINGS_MAX: usize = 2;
+/// The time for the start of a chain whose own time is not needed.
+const NO_TIME: u64 = 0;
 
 /// Where a repetition ends, and what it does on its way.
 pub struct Course<'a> {
@@ -61,8 +69,9 @@ pub fn repeat<'f>(
 
     let compacted_max = (course.visit)(&mut store)?;
     let reached_at = (revision == until).then_some(snapshot.millis);
-    let mut cursor = Cursor { store, course, compacted_max, is_late: false, reached_at };
-    cursor.run(archive, line.clone(), snapshot)?;
+    let mut cursor =
+        Cursor { store, course, position: snapshot.to, compacted_max, is_late: false, reached_at };
+    cursor.run(archive, line.clone())?;
     Ok(Reached { store: cursor.store, millis: cursor.reached_at.unwrap_or(snapshot.millis) })
 }
 
@@ -70,6 +79,8 @@ pub fn repeat<'f>(
 struct Cursor<'f, 'a> {
     store: Repetition<'f, FjallKv>,
     course: Course<'a>,
+    /// The position up to which whole pieces were read.
+    position: Position,
     /// The last result of `Course::visit`.
     compacted_max: Revision,
     /// Whether a frame was from after the goal's time, so that its leases and users were left out.
@@ -80,56 +91,73 @@ struct Cursor<'f, 'a> {
 }
 
 impl Cursor<'_, '_> {
-    fn run(&mut self, archive: &Archive, mut line: Line, snapshot: &File) -> Result<(), Failure> {
+    /// Adds pieces up to the goal, and lists the target again whenever they end too early.
+    fn run(&mut self, archive: &Archive, mut line: Line) -> Result<(), Failure> {
         let until = self.course.goal.revision;
-        let end = line.chain(snapshot.to, 0).end;
+        let end = line.chain(self.position, NO_TIME).end;
         let mut progress = ProgressLine::new();
-        let mut at = snapshot.to;
         let mut listings = 0;
         loop {
-            let chain = line.chain(at, 0);
-            for (piece, frames) in chain.pieces.iter().zip(archive.read(&chain.pieces)) {
-                if piece.from.revision > until {
-                    break;
-                }
-                let (revision, _) = self.store.position();
-                let damaged = |problem: String| {
-                    let problem = Unread::Damaged(problem).describe(piece);
-                    Failure::refused(format!("{problem}. Revision {revision} can be restored"))
-                };
-                match frames {
-                    Ok(frames) => frames.iter().try_for_each(|frame| self.add(frame, &damaged))?,
-                    Err(Unread::Damaged(problem)) if revision == until && !self.course.is_strict => {
-                        let lost =
-                            "The keys are whole, but the last changes of users and leases may be missing";
-                        note!("Warning: {} cannot be used: {problem}. {lost}.", piece.path);
-                        return Ok(());
-                    }
-                    Err(Unread::Damaged(problem)) => return Err(damaged(problem)),
-                    Err(Unread::Failed(failure)) => return Err(failure),
-                    Err(Unread::Missing) => break,
-                }
-                at = at.join(piece.to);
-                listings = 0;
-                if progress.is_due() {
-                    progress.show(&format!("Repeating changes: revision {} of {until}", at.revision));
-                }
+            let start = self.position;
+            let chain = line.chain(start, NO_TIME);
+            let flow = self.add_pieces(archive, &chain.pieces, &mut progress)?;
+            if flow.is_break() {
+                return Ok(());
             }
-
             // Reaching the goal's revision is not enough, because further pieces may change users
             // and leases at that revision.
-            if at.revision > until || at.covers(end) {
+            if self.position.revision > until || self.position.covers(end) {
                 progress.clear();
                 return Ok(());
             }
-            listings += 1;
+
+            let has_advanced = self.position != start;
+            listings = if has_advanced { 1 } else { listings + 1 };
             if listings > LISTINGS_MAX {
                 let gap = chain.gap().unwrap_or_else(|| "its last pieces have vanished".to_owned());
-                return Err(Failure::refused(format!("{gap}. Revision {} can be restored", at.revision)));
+                let revision = self.position.revision;
+                return Err(Failure::refused(format!("{gap}. Revision {revision} can be restored")));
             }
             let lines = archive.lines()?;
             line = lines.into_iter().find(|listed| listed.id == line.id).unwrap_or_default();
         }
+    }
+
+    /// Adds the pieces of a chain, until one has vanished or begins after the goal. Returns `Break`
+    /// if the repetition ends at a damaged piece that it can do without.
+    fn add_pieces(
+        &mut self,
+        archive: &Archive,
+        pieces: &[&File],
+        progress: &mut ProgressLine,
+    ) -> Result<ControlFlow<()>, Failure> {
+        let until = self.course.goal.revision;
+        for (piece, frames) in pieces.iter().zip(archive.read(pieces)) {
+            if piece.from.revision > until {
+                break;
+            }
+            let (revision, _) = self.store.position();
+            let damaged = |problem: String| {
+                let problem = Unread::Damaged(problem).describe(piece);
+                Failure::refused(format!("{problem}. Revision {revision} can be restored"))
+            };
+            match frames {
+                Ok(frames) => frames.iter().try_for_each(|frame| self.add(frame, &damaged))?,
+                Err(Unread::Damaged(problem)) if revision == until && !self.course.is_strict => {
+                    let lost = "The keys are whole, but the last changes of users and leases may be missing";
+                    note!("Warning: {} cannot be used: {problem}. {lost}.", piece.path);
+                    return Ok(ControlFlow::Break(()));
+                }
+                Err(Unread::Damaged(problem)) => return Err(damaged(problem)),
+                Err(Unread::Failed(failure)) => return Err(failure),
+                Err(Unread::Missing) => break,
+            }
+            self.position = self.position.join(piece.to);
+            if progress.is_due() {
+                progress.show(&format!("Repeating changes: revision {} of {until}", self.position.revision));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Applies what a frame has up to the goal. `damaged` makes the error for a frame that does not

@@ -1,8 +1,9 @@
 //! Finds the revision of a time, for a restore.
 //!
-//! The leader's marks decide, as they do in the cluster. They are in the frames. The last mark at
-//! or before the time is called *early*, and the first one after it *late*. Where the cluster has
-//! made no marks, the times of the frames count instead.
+//! A backup has two kinds of times. Marks have the leader's, and they decide, as they do in the
+//! cluster. They are in the frames, which in turn are in the pieces. Each frame has the time of the
+//! member that has sent it, and that counts only where the cluster has made no marks. The last mark
+//! at or before the sought time is called *early*, and the first one after it *late*.
 //!
 //! The times in the names of files only say where to begin reading, since they may be from the
 //! wrong clock of another member. A *crossing* is a place in the list of pieces at which those
@@ -10,7 +11,12 @@
 //!
 //! After a clock has gone back, there is more than one crossing. One that the clock has run through
 //! in a small step counts before one that it has leapt across. If that leaves a doubt, the operator
-//! must give a revision.
+//! must give a revision. For example, pieces dated 10:00, 10:01, 9:30 and 11:00 cross 10:00:30 at
+//! the ranks 1 and 3. The first crossing is a small step, and the second a leap.
+//!
+//! From a crossing, the frames are read forward to the late mark, and backward to the early one if
+//! that has not turned up yet. The revision is the highest of three: that of the early mark, that
+//! of a frame in a period without marks, and that of a snapshot up to the time.
 
 use synod_cli_support::note;
 use synod_client::moment::format_time;
@@ -34,8 +40,7 @@ const STEP_MILLIS_MAX: u64 = 120_000;
 /// What the frames around a time say about it.
 #[derive(Default)]
 struct Evidence {
-    /// The time that is sought.
-    millis: u64,
+    sought_millis: u64,
     /// The last mark at or before the time.
     early: Option<Mark>,
     /// The first mark after that one.
@@ -44,7 +49,7 @@ struct Evidence {
     late_frame_millis: u64,
     /// The time and the member's revision of each frame that was read and is dated up to the time.
     /// These are not marks of the leader.
-    seen: Vec<Mark>,
+    frame_times: Vec<Mark>,
     /// The last revision before a clock went back, after it had passed the time.
     ceiling: Option<Revision>,
     /// The last and the highest of the times of pieces and frames that are not after the sought
@@ -57,20 +62,7 @@ struct Evidence {
 pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, String> {
     let pieces = line.distinct_pieces();
     let all = crossings(&pieces, millis);
-    let is_small = |rank: &usize| {
-        let before = pieces[..*rank].last().copied().or(line.snapshots.first());
-        match (before, pieces.get(*rank)) {
-            (Some(before), Some(piece)) => runs_through(archive, before, piece, millis),
-            _ => false,
-        }
-    };
-    // The crossings to examine: the only one, or those in small steps, or else the leaps.
-    let mut likely = Vec::from_iter(all.iter().copied().filter(|rank| all.len() == 1 || is_small(rank)));
-    if likely.is_empty() {
-        // A line that begins after the time has not crossed it there.
-        let begins_later = all.len() > 1 && line.snapshots.first().is_none_or(|file| file.millis > millis);
-        likely.extend(all.iter().filter(|rank| **rank > 0 || !begins_later));
-    }
+    let likely = likely_crossings(archive, line, &pieces, &all, millis);
 
     let mut goals = Vec::new();
     for rank in &likely {
@@ -91,6 +83,33 @@ pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, Stri
         );
     }
     Ok(goal)
+}
+
+/// The crossings to examine among `all`: the only one, or those in small steps, or else the leaps.
+fn likely_crossings(
+    archive: &Archive,
+    line: &Line,
+    pieces: &[&File],
+    all: &[usize],
+    millis: u64,
+) -> Vec<usize> {
+    if all.len() == 1 {
+        return all.to_vec();
+    }
+    let is_small_step = |rank: &usize| {
+        let before = pieces[..*rank].last().copied().or(line.snapshots.first());
+        match (before, pieces.get(*rank)) {
+            (Some(before), Some(piece)) => runs_through(archive, before, piece, millis),
+            _ => false,
+        }
+    };
+    let small_steps = Vec::from_iter(all.iter().copied().filter(is_small_step));
+    if !small_steps.is_empty() {
+        return small_steps;
+    }
+    // A line that begins after the time has not crossed it at rank 0.
+    let begins_after_time = line.snapshots.first().is_none_or(|file| file.millis > millis);
+    all.iter().copied().filter(|rank| *rank > 0 || !begins_after_time).collect()
 }
 
 /// Whether the clock passes a time in a small step between two files. A merged piece has many
@@ -125,11 +144,11 @@ fn resolve_at(
     millis: u64,
 ) -> Result<Goal, String> {
     let (before, after) = pieces.split_at(rank);
-    let mut evidence = Evidence { millis, ..Evidence::default() };
+    let mut evidence = Evidence { sought_millis: millis, ..Evidence::default() };
     for piece in before {
-        evidence.read_clock(piece.millis);
+        evidence.note_clock(piece.millis);
     }
-    evidence.read_on(archive, after)?;
+    evidence.read_forward(archive, after)?;
     if evidence.last_millis + SKEW_MILLIS_MAX < evidence.highest_millis {
         return Err(format!(
             "a clock went back after {}, so no revision is known for {}: give an earlier time, or a revision",
@@ -137,10 +156,10 @@ fn resolve_at(
             format_time(millis)
         ));
     }
-    let unread = evidence.read_back(archive, before);
+    let unread = evidence.read_backward(archive, before);
 
     // The higher of the two revisions, or the only one that is known.
-    let revision = evidence.early.map(|mark| mark.revision).max(evidence.unmarked());
+    let revision = evidence.early.map(|mark| mark.revision).max(evidence.unmarked_revision());
     // A snapshot can give the revision too, because the marks before a line's first snapshot are in
     // no piece.
     let snapshot = line.snapshots.iter().rfind(|file| file.millis <= millis && evidence.admits(file));
@@ -150,6 +169,7 @@ fn resolve_at(
     {
         return Err(problem);
     }
+    // `None` is less than any revision, so this fails only if neither is known.
     let revision = revision.max(snapshot.map(|file| file.to.revision)).ok_or_else(|| begins_later(line))?;
     let passed_at = evidence.late.map(|mark| mark.revision).or(evidence.ceiling);
     Ok(Goal { revision, time: Some(Time { millis, passed_at }) })
@@ -158,21 +178,22 @@ fn resolve_at(
 impl Evidence {
     /// Reads the pieces after the crossing, up to the first late mark. It stops sooner if the clock
     /// goes back across the time, or if the cluster makes no marks.
-    fn read_on(&mut self, archive: &Archive, pieces: &[&File]) -> Result<(), String> {
+    fn read_forward(&mut self, archive: &Archive, pieces: &[&File]) -> Result<(), String> {
         let mut first_change = None;
         // Whether a frame was dated shortly after the time.
         let mut has_passed = false;
-        for (rank, (piece, frames)) in pieces.iter().zip(archive.read(pieces)).enumerate() {
+        for (index, (piece, frames)) in pieces.iter().zip(archive.read(pieces)).enumerate() {
             let frames = match frames {
                 Ok(frames) => frames,
-                // By its name, the piece begins after the time. Its damage does not pass, so all
-                // members with the same private keys get the same revision without it.
-                Err(unread @ Unread::Damaged(_)) if rank > 0 => {
+                // By its name, a piece after the first begins after the time. Its damage is
+                // permanent, so all members that restore with the same private keys skip it, and
+                // get the same revision.
+                Err(unread @ Unread::Damaged(_)) if index > 0 => {
                     note!(
                         "Warning: {}. If the clock of the backup's source was ahead, the restore lacks \
                          the changes in that file from before {}.",
                         unread.describe(piece),
-                        format_time(self.millis)
+                        format_time(self.sought_millis)
                     );
                     break;
                 }
@@ -180,19 +201,20 @@ impl Evidence {
                 Err(unread) => return Err(unread.describe(piece)),
             };
             for frame in &frames {
-                if has_passed && frame.millis + SKEW_MILLIS_MAX < self.millis {
+                let has_clock_gone_back = has_passed && frame.millis + SKEW_MILLIS_MAX < self.sought_millis;
+                if has_clock_gone_back {
                     self.ceiling = Some(frame.after);
                     return Ok(());
                 }
                 let is_just_after =
-                    frame.millis > self.millis && frame.millis - self.millis <= STEP_MILLIS_MAX;
+                    frame.millis > self.sought_millis && frame.millis - self.sought_millis <= STEP_MILLIS_MAX;
                 if is_just_after {
                     has_passed = true;
                 }
-                self.read_clock(frame.millis);
-                self.see(frame);
+                self.note_clock(frame.millis);
+                self.note_frame_time(frame);
                 for mark in &frame.marks {
-                    if mark.millis > self.millis {
+                    if mark.millis > self.sought_millis {
                         self.late = Some(*mark);
                         self.late_frame_millis = frame.millis;
                         return Ok(());
@@ -209,7 +231,7 @@ impl Evidence {
 
     /// Reads the pieces before the crossing backwards, until it has an early mark or finds that the
     /// cluster made none. If an unreadable piece stops it, it returns that piece and the reason.
-    fn read_back<'f>(&mut self, archive: &Archive, pieces: &[&'f File]) -> Option<(&'f File, String)> {
+    fn read_backward<'f>(&mut self, archive: &Archive, pieces: &[&'f File]) -> Option<(&'f File, String)> {
         if self.early.is_some() {
             return None;
         }
@@ -221,9 +243,9 @@ impl Evidence {
                 Err(unread) => return Some((piece, unread.describe(piece))),
             };
             for frame in frames.iter().rev() {
-                self.see(frame);
+                self.note_frame_time(frame);
                 for mark in frame.marks.iter().rev() {
-                    if mark.millis <= self.millis {
+                    if mark.millis <= self.sought_millis {
                         self.early = Some(*mark);
                         return None;
                     }
@@ -231,8 +253,9 @@ impl Evidence {
                     self.late_frame_millis = frame.millis;
                 }
                 // These changes got no mark until long after, so the cluster made no marks then.
-                let is_long_unmarked = frame.until > frame.after
-                    && frame.millis <= self.millis
+                let has_changes = frame.until > frame.after;
+                let is_long_unmarked = has_changes
+                    && frame.millis <= self.sought_millis
                     && frame.millis + UNMARKED_MILLIS_MAX < self.late_frame_millis;
                 if is_long_unmarked || self.lacks_marks(frame, &mut first_change) {
                     return None;
@@ -242,30 +265,31 @@ impl Evidence {
         None
     }
 
-    fn read_clock(&mut self, millis: u64) {
-        if millis <= self.millis {
+    fn note_clock(&mut self, millis: u64) {
+        if millis <= self.sought_millis {
             self.last_millis = millis;
             self.highest_millis = self.highest_millis.max(millis);
         }
     }
 
-    fn see(&mut self, frame: &Frame) {
-        if frame.millis <= self.millis {
-            self.seen.push(Mark { millis: frame.millis, revision: frame.revision });
+    fn note_frame_time(&mut self, frame: &Frame) {
+        if frame.millis <= self.sought_millis {
+            self.frame_times.push(Mark { millis: frame.millis, revision: frame.revision });
         }
     }
 
     /// The highest revision that a frame shows up to the time, for a period without marks. If there
     /// is a late mark, a frame counts only if it is not beyond that mark's revision, and the mark
     /// came too long after it to be its regular one. That delay is taken between two frames, so
-    /// that an error of their clock cancels out.
-    fn unmarked(&self) -> Option<Revision> {
+    /// that an error of their clock cancels out. For example, if the late mark came in a frame
+    /// dated 10:00:05, a frame dated 10:00:01 counts, and one dated 10:00:04 does not.
+    fn unmarked_revision(&self) -> Option<Revision> {
         let is_unmarked = |seen: &&Mark| {
             self.late.is_none_or(|late| {
                 seen.revision <= late.revision && seen.millis + MARK_DELAY_MILLIS < self.late_frame_millis
             })
         };
-        self.seen.iter().filter(is_unmarked).map(|seen| seen.revision).max()
+        self.frame_times.iter().filter(is_unmarked).map(|seen| seen.revision).max()
     }
 
     /// Whether the frames have had changes but no mark for so long that further reading is useless.
@@ -283,7 +307,7 @@ impl Evidence {
         let revision = snapshot.to.revision;
         let Some(late) = self.late else { return self.ceiling.is_none_or(|ceiling| revision <= ceiling) };
         // A mark this soon after the time may be for revisions that were made before it.
-        if late.millis <= self.millis.saturating_add(MARK_DELAY_MILLIS) {
+        if late.millis <= self.sought_millis.saturating_add(MARK_DELAY_MILLIS) {
             return revision <= late.revision;
         }
         self.early.map_or(revision < late.revision, |early| revision <= early.revision)

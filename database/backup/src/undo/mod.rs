@@ -87,6 +87,23 @@ struct State {
     revision: Revision,
 }
 
+/// The states of the prefix that an undo compares.
+struct States {
+    /// The state before the mistake (`--to`).
+    then: State,
+    /// The state at the end of the mistake (`--until`), without the values.
+    at_end: Option<State>,
+    /// The newest state, on which the preview is based.
+    now: State,
+}
+
+/// What is read of each key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Content {
+    WithValues,
+    KeysOnly,
+}
+
 /// Shows the steps, and takes them after a confirmation.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let is_json = context.wants_json()?;
@@ -94,34 +111,19 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     past::check_moments([Some(arguments.to), arguments.until], "--to and --until")?;
     let prefix = Bytes::copy_from_slice(arguments.prefix.as_bytes());
     let past = Past { client: &client, range: &KeyRange::prefix(prefix.clone()) };
-    let source = &arguments.source;
-
-    let mut selection = source.selection.clone();
-    let State { keys: then, revision } = match &source.from_backup {
-        Some(target) => {
-            let restore = Restore::plan(target, &selection, Some(arguments.to))?;
-            selection.line = Some(restore.line());
-            read_backup(restore, source, past.range, false)?
-        }
-        None => read_cluster(past, Some(arguments.to), false)?,
-    };
-    let at_end = arguments.until.map(|until| read_end(past, source, &selection, until)).transpose()?;
-    if at_end.as_ref().is_some_and(|end| end.revision < revision) {
-        return Err(Failure::usage("expected a moment in --until that is not before the one in --to"));
-    }
-    let State { keys: now, revision: previewed } = read_cluster(past, None, false)?;
+    let States { then, at_end, now } = read_states(past, arguments)?;
 
     let (mut steps, first_deletion) = block_on(async {
         let rules = Rules {
             at_end: at_end.as_ref().map(|end| &end.keys),
-            ended_leases: &ended_leases(&client, &then).await?,
+            ended_leases: &ended_leases(&client, &then.keys).await?,
             deletes_new: arguments.delete_new,
             drops_leases: arguments.without_leases,
         };
-        let steps = plan(&then, &now, &rules);
+        let steps = plan(&then.keys, &now.keys, &rules);
         let first_deletion = match steps.iter().find(|step| step.fate == Fate::ComesBack) {
-            Some(step) if source.from_backup.is_none() => {
-                describe_deletion(&client, &step.key, revision, previewed).await
+            Some(step) if arguments.source.from_backup.is_none() => {
+                describe_deletion(&client, &step.key, then.revision, now.revision).await
             }
             _ => None,
         };
@@ -129,7 +131,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     })?;
     let count = steps.iter().filter(|step| step.fate.writes()).count();
     if !is_json {
-        let heading = heading(arguments, revision);
+        let heading = heading(arguments, then.revision);
         print(&format!("{heading}\n{}", report::preview(&steps, first_deletion)))?;
     }
 
@@ -143,15 +145,36 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         result = block_on(write_all(&client, &mut steps, &last));
     }
 
-    let reverse = (last.get() > 0).then(|| report::reverse(&prefix, previewed, last.get()));
+    // The command that would reverse this undo.
+    let reverse = (last.get() > 0).then(|| report::reverse(&prefix, now.revision, last.get()));
     if is_json {
         let is_done = result.is_ok() && !arguments.dry_run;
-        print(&format!("{}\n", report::json(&steps, revision, reverse, is_done)))?;
+        print(&format!("{}\n", report::json(&steps, then.revision, reverse, is_done)))?;
     } else if !arguments.dry_run {
         print(&report::outcome(&steps, reverse, result.is_ok()))?;
     }
     result.map_err(|failure| failure.within("the undo is not complete; repeat it for the other keys"))?;
     Ok(if steps.iter().any(|step| step.fate.is_failure()) { Exit::Partial } else { Exit::Fine })
+}
+
+fn read_states(past: Past<'_>, arguments: &Arguments) -> Result<States, Failure> {
+    let source = &arguments.source;
+    let mut selection = source.selection.clone();
+    let then = match &source.from_backup {
+        Some(target) => {
+            let restore = Restore::plan(target, &selection, Some(arguments.to))?;
+            // If the end of the mistake is read from the backup too, it must be of the same line.
+            selection.line = Some(restore.line());
+            read_backup(restore, source, past.range, Content::WithValues)?
+        }
+        None => read_cluster(past, Some(arguments.to), Content::WithValues)?,
+    };
+    let at_end = arguments.until.map(|until| read_end(past, source, &selection, until)).transpose()?;
+    if at_end.as_ref().is_some_and(|end| end.revision < then.revision) {
+        return Err(Failure::usage("expected a moment in --until that is not before the one in --to"));
+    }
+    let now = read_cluster(past, None, Content::WithValues)?;
+    Ok(States { then, at_end, now })
 }
 
 /// The first line of the preview.
@@ -182,16 +205,17 @@ fn collect(pages: impl Iterator<Item = Result<Vec<KeyValue>, Failure>>) -> Resul
 /// The keys at the end of the mistake, without their values.
 fn read_end(past: Past<'_>, source: &Source, selection: &Selection, until: Moment) -> Result<State, Failure> {
     // The cluster is asked first, because the backup may not have reached the moment yet.
-    match (read_cluster(past, Some(until), true), &source.from_backup) {
+    match (read_cluster(past, Some(until), Content::KeysOnly), &source.from_backup) {
         (Err(failure), Some(target)) if failure.exit == Exit::Bad => {
-            read_backup(Restore::plan(target, selection, Some(until))?, source, past.range, true)
+            read_backup(Restore::plan(target, selection, Some(until))?, source, past.range, Content::KeysOnly)
         }
         (result, _) => result,
     }
 }
 
-/// By default it reads the newest revision.
-fn read_cluster(past: Past<'_>, moment: Option<Moment>, keys_only: bool) -> Result<State, Failure> {
+/// Reads the keys from the cluster at a moment, or at the newest revision for `None`.
+fn read_cluster(past: Past<'_>, moment: Option<Moment>, content: Content) -> Result<State, Failure> {
+    let keys_only = content == Content::KeysOnly;
     let revision = block_on(past.revision(moment))?;
     Ok(State { keys: collect(past.pages(revision, keys_only))?, revision })
 }
@@ -200,8 +224,9 @@ fn read_backup(
     mut restore: Restore,
     source: &Source,
     range: &KeyRange,
-    keys_only: bool,
+    content: Content,
 ) -> Result<State, Failure> {
+    let keys_only = content == Content::KeysOnly;
     let keys =
         restore.rehearse(&source.directory, |store| collect(stored::pages(store, range, keys_only)))?;
     Ok(State { keys, revision: restore.revision() })

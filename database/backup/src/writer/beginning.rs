@@ -2,7 +2,13 @@
 //!
 //! The cluster has a record for each of its backups, with the id of the line. That line goes on if
 //! the record vouches for all its files. Otherwise the cluster was restored or has lost entries,
-//! and a new line begins.
+//! and a new line begins. A writer enters each revision in the record, as `fetched`, before it
+//! stores it, so the record vouches for the files up to there. A record that a restored cluster has
+//! *inherited* vouches for nothing.
+//!
+//! The *base* is the line's newest snapshot, if the writer can build on it. The line's *settings*,
+//! such as the period to keep and the fingerprint of the public keys, are in the name of an empty
+//! file in the target.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -20,9 +26,9 @@ use crate::cluster;
 /// What the target and the cluster know of each other.
 struct Origin<'a> {
     /// The line that this cluster has written, or that of the cluster from which it was restored.
-    known: Option<&'a Line>,
+    known_line: Option<&'a Line>,
     /// The record of that line, if the cluster's history still leads on from its files.
-    own: Option<&'a Record>,
+    own_record: Option<&'a Record>,
 }
 
 impl<'a> Origin<'a> {
@@ -30,13 +36,13 @@ impl<'a> Origin<'a> {
     /// its log.
     fn find(lines: &'a [Line], records: &'a [Record], index: u64) -> Origin<'a> {
         let record_of = |line: &Line| records.iter().find(|record| record.line == line.id);
-        let known = lines.iter().rfind(|line| record_of(line).is_some());
-        let own = known.and_then(|line| {
+        let known_line = lines.iter().rfind(|line| record_of(line).is_some());
+        let own_record = known_line.and_then(|line| {
             let record = record_of(line).filter(|record| !record.is_inherited())?;
-            let is_witnessed = |file: &File| file.to.revision <= record.fetched && file.to.index <= index;
-            line.snapshots.iter().chain(&line.pieces).all(is_witnessed).then_some(record)
+            let is_vouched_for = |file: &File| file.to.revision <= record.fetched && file.to.index <= index;
+            line.snapshots.iter().chain(&line.pieces).all(is_vouched_for).then_some(record)
         });
-        Origin { known, own }
+        Origin { known_line, own_record }
     }
 
     /// Logs whether the line goes on, or why a new one with this `number` begins. `had_files` says
@@ -50,10 +56,10 @@ impl<'a> Origin<'a> {
         had_files: bool,
     ) {
         let kept = period_words(keep);
-        if self.own.is_some() {
+        if self.own_record.is_some() {
             let revision = position.map(|position| position.revision);
             tracing::info!(revision, "continuing the backup, which keeps {kept}");
-        } else if self.known.is_some() {
+        } else if self.known_line.is_some() {
             tracing::warn!(
                 "the cluster was restored or has lost revisions, so line {number} of its history begins. The \
                  earlier ones stay until you remove them with `synod backup remove`"
@@ -86,16 +92,17 @@ impl<'a> Writer<'a> {
         let origin = Origin::find(&lines, &records, index);
         // The record that this writer's own will replace, because it names the same target.
         let replaced = records.iter().find(|record| record.target == target.place && !record.is_inherited());
-        if origin.known.is_none() && !(arguments.new_line && is_first) {
-            check_unknown(&target.name, &lines, replaced, is_first)?;
+        let is_new_line_requested = arguments.new_line && is_first;
+        if origin.known_line.is_none() && !is_new_line_requested {
+            check_unknown_target(&target.name, &lines, replaced, is_first)?;
         }
-        let keep = arguments.keep(origin.known)?;
-        let keys = arguments.keys(origin.known)?;
+        let keep = arguments.keep(origin.known_line)?;
+        let keys = arguments.keys(origin.known_line)?;
 
         let number = lines.last().map_or(1, |last| last.number + 1);
         let fresh = Line { number, id: synod_transport::random(), ..Line::default() };
         let line = match origin {
-            Origin { known: Some(line), own: Some(_) } => line,
+            Origin { known_line: Some(line), own_record: Some(_) } => line,
             _ => &fresh,
         };
         let base = line.base(keys);
@@ -109,7 +116,7 @@ impl<'a> Writer<'a> {
             writer: synod_transport::random().max(1),
             target: target.place.clone(),
             has_snapshot: base.is_some(),
-            ..origin.own.cloned().unwrap_or(Record { saved_millis: now, ..Record::default() })
+            ..origin.own_record.cloned().unwrap_or(Record { saved_millis: now, ..Record::default() })
         };
         let wanted = Settings {
             keep_millis: keep.as_millis() as u64,
@@ -122,24 +129,12 @@ impl<'a> Writer<'a> {
             ..line.settings().unwrap_or_default()
         };
 
-        let settings;
-        if origin.own.is_some() {
-            register(job, &record).await?;
-            settings = settle(job, line, wanted).await?;
-        } else {
-            // The former record leads to the former settings, so it stays until these are stored.
-            settings = settle(job, line, wanted).await?;
-            claim_number(job, line).await?;
-            register(job, &record).await?;
-            // Under another host's name, the record of the former line would stay and age.
-            if let Some(former) = origin.known {
-                cluster::records(client, Some(RecordChange::Forget(former.id))).await?;
-            }
-        }
+        let settings = announce(job, &origin, line, &record, wanted).await?;
         target.remove_remains(line);
         origin.log_beginning(&target.name, number, position, keep, replaced.is_some_and(has_files));
 
-        let later = line.pieces.iter().filter(|piece| base.is_none_or(|base| !base.to.covers(piece.to)));
+        let pieces_after_base =
+            line.pieces.iter().filter(|piece| base.is_none_or(|base| !base.to.covers(piece.to)));
         let writer = Writer {
             job,
             line: Line { number: line.number, id: line.id, ..Line::default() },
@@ -148,7 +143,7 @@ impl<'a> Writer<'a> {
             record: RefCell::new(record),
             unbroken_since: Cell::new(base.map(|base| base.to).or(position)),
             base: Cell::new(base.map(|file| Base::found(line, file, now, arguments.snapshot_every))),
-            later_bytes: Cell::new(later.map(|piece| piece.bytes).sum()),
+            later_bytes: Cell::new(pieces_after_base.map(|piece| piece.bytes).sum()),
             failed_snapshots: Cell::new(0),
             failed_checks: Cell::new(0),
             brake: RefCell::default(),
@@ -181,7 +176,7 @@ impl Base {
 
 /// Fails unless a line may begin without `--new-line` in a target that has none of the cluster's.
 /// `replaced` is the cluster's record for that target.
-fn check_unknown(
+fn check_unknown_target(
     name: &str,
     lines: &[Line],
     replaced: Option<&Record>,
@@ -223,6 +218,31 @@ async fn read_clock(job: Job<'_>) -> Result<(LeaderClock, u64), Failure> {
     Ok((clock, now))
 }
 
+/// Gives the cluster the writer's `record` and the line its settings, which it returns. The order
+/// depends on whether the line goes on or is new.
+async fn announce(
+    job: Job<'_>,
+    origin: &Origin<'_>,
+    line: &Line,
+    record: &Record,
+    wanted: Settings,
+) -> Result<Settings, Failure> {
+    if origin.own_record.is_some() {
+        register(job, record).await?;
+        return adopt_settings(job, line, wanted).await;
+    }
+
+    // The former record leads to the former settings, so it stays until these are stored.
+    let settings = adopt_settings(job, line, wanted).await?;
+    claim_number(job, line).await?;
+    register(job, record).await?;
+    // Under another host's name, the record of the former line would stay and age.
+    if let Some(former) = origin.known_line {
+        cluster::records(job.client, Some(RecordChange::Forget(former.id))).await?;
+    }
+    Ok(settings)
+}
+
 /// Makes this the cluster's record of the backup. A writer that still runs then stops.
 async fn register(job: Job<'_>, record: &Record) -> Result<(), Failure> {
     let records = cluster::records(job.client, Some(RecordChange::Begin(record.clone()))).await?;
@@ -244,7 +264,7 @@ fn is_shared(line: &Line, all: &[Line], has_flag: bool) -> bool {
 
 /// Completes the wanted `settings`, and returns those that the line has from now on. They are
 /// stored at once only for a new line or new public keys.
-async fn settle(job: Job<'_>, line: &Line, mut settings: Settings) -> Result<Settings, Failure> {
+async fn adopt_settings(job: Job<'_>, line: &Line, mut settings: Settings) -> Result<Settings, Failure> {
     let former = line.settings().unwrap_or_default();
     let has_other_keys = !line.is_empty() && !line.is_sealed_with(settings.keys);
     if has_other_keys {

@@ -2,6 +2,10 @@
 //!
 //! It reads only names and sizes. `synod backup verify` reads the files, and leaves a note if it
 //! finds a problem.
+//!
+//! The writer's *base* is its newest snapshot. A *defect* is anything in the listing that would
+//! keep a restore from leading from the base to the saved revision. The *neighbours* are the other
+//! lines of the target.
 
 use std::time::Duration;
 
@@ -36,12 +40,8 @@ impl Writer<'_> {
             if let Ok(lines) = &checked {
                 metrics.observe(self.own_line(lines));
                 self.verified_millis.set(metrics.verified_millis);
-                for other in lines.iter().filter(|line| line.id != self.line.id) {
-                    if neighbours.has_begun_to_grow(other)
-                        && let Err(failure) = self.share_with(other)
-                    {
-                        return End::Failed(failure);
-                    }
+                if let Err(failure) = self.check_neighbours(lines, &mut neighbours) {
+                    return End::Failed(failure);
                 }
             }
 
@@ -63,6 +63,7 @@ impl Writer<'_> {
     /// settings if the target lacks them.
     async fn check(&self, saved: Revision) -> Result<Vec<Line>, Failure> {
         let target = self.job.target;
+        // A listing may lag, so a base that was only just saved is not looked for yet.
         let base = self.connected_base().filter(|base| base.listed_by <= Instant::now());
         let defect_in = |lines: &[Line]| base.and_then(|base| defect(self.own_line(lines), base, saved));
         let mut lines = target.lines().await?;
@@ -77,16 +78,7 @@ impl Writer<'_> {
             && self.base.get() == Some(base)
         {
             if let Some(defect) = defect_in(&lines) {
-                let pause = self.brake.borrow_mut().count_loss(Instant::now(), self.check_every());
-                let text = format!("the backup cannot be restored, so a new snapshot follows: {defect}");
-                tracing::warn!(?pause, "{text}");
-                self.job.note_error(&text);
-                // Without a base, `upkeep` takes a new snapshot.
-                self.base.set(None);
-                // A snapshot of 0.1.4 has no stored size, so only this writer knows of the change.
-                if own.and_then(|line| listed(line, base)).is_some_and(|file| file.bytes != base.bytes) {
-                    target.put(&self.line.note_path(Note::Damaged, base.at, base.millis), Vec::new()).await?;
-                }
+                self.give_up_base(own, base, &defect).await?;
             } else if own.is_some_and(|line| line.wants_successor(base.at, base.millis)) {
                 self.base.set(Some(Base { due_at: Instant::now(), ..base }));
             }
@@ -98,8 +90,38 @@ impl Writer<'_> {
         Ok(lines)
     }
 
+    /// Drops the base because of a `defect`, so that a new snapshot follows. `own` is the writer's
+    /// line as the target lists it.
+    async fn give_up_base(&self, own: Option<&Line>, base: Base, defect: &str) -> Result<(), Failure> {
+        let pause = self.brake.borrow_mut().count_loss(Instant::now(), self.check_every());
+        let text = format!("the backup cannot be restored, so a new snapshot follows: {defect}");
+        tracing::warn!(?pause, "{text}");
+        self.job.note_error(&text);
+        // Without a base, `upkeep` takes a new snapshot.
+        self.base.set(None);
+
+        // A snapshot of 0.1.4 has no stored size, so only this writer knows of the change.
+        let has_changed_size =
+            own.and_then(|line| listed_snapshot(line, base)).is_some_and(|file| file.bytes != base.bytes);
+        if has_changed_size {
+            let path = self.line.note_path(Note::Damaged, base.at, base.millis);
+            self.job.target.put(&path, Vec::new()).await?;
+        }
+        Ok(())
+    }
+
     fn own_line<'l>(&self, lines: &'l [Line]) -> Option<&'l Line> {
         lines.iter().find(|line| line.id == self.line.id)
+    }
+
+    /// Looks for other lines that have begun to grow. Fails if this writer must give way to one.
+    fn check_neighbours(&self, lines: &[Line], neighbours: &mut Neighbours) -> Result<(), Failure> {
+        for other in lines.iter().filter(|line| line.id != self.line.id) {
+            if neighbours.has_begun_to_grow(other) {
+                self.share_with(other)?;
+            }
+        }
+        Ok(())
     }
 
     /// Fails if this writer has to leave the target to the `other` line, which still grows. Of two
@@ -120,14 +142,14 @@ impl Writer<'_> {
 }
 
 /// The file of the writer's snapshot in a listed line.
-fn listed(line: &Line, base: Base) -> Option<&File> {
+fn listed_snapshot(line: &Line, base: Base) -> Option<&File> {
     line.snapshots.iter().find(|file| file.to == base.at && file.millis == base.millis)
 }
 
 /// Why the line does not lead from the writer's snapshot to the revision that it has saved.
 fn defect(line: Option<&Line>, base: Base, saved: Revision) -> Option<String> {
     let Some(line) = line else { return Some("all its files are missing".to_owned()) };
-    let Some(snapshot) = listed(line, base) else {
+    let Some(snapshot) = listed_snapshot(line, base) else {
         return Some("its newest snapshot is missing".to_owned());
     };
     if snapshot.bytes != base.bytes {

@@ -3,6 +3,10 @@
 //! A frame has the time of whichever member has answered. That is more exact than a mark, and the
 //! only time that an idle cluster has. So it is used while the marks do not contradict it. The
 //! newest mark and the time that has passed since it appeared give bounds for the leader's time.
+//!
+//! For example, an answer at this machine's second 10 lacks a mark, and one at second 11 has it,
+//! with the time 100 s. At second 13 the leader's time is then at least 102 s. It is at most 108 s,
+//! because the mark may have taken 5 s to be committed.
 
 use std::time::Duration;
 

@@ -3,6 +3,9 @@
 //! A *step* fetches one frame, enters its last revision into the cluster's record as `fetched`,
 //! stores the piece, and then enters that revision as `saved`. Because of this order, no file is
 //! ever ahead of the record. A member whose record is behind has another history: it has *forked*.
+//!
+//! Beside the changes, a frame has the users, the leases and the marks of times. The follower
+//! remembers which of these the pieces have, so that later pieces can leave them out.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -37,6 +40,8 @@ const MERGED_PIECES_MIN: usize = 16;
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 /// How long an endpoint that does not answer keeps a new line from beginning.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The value of `Wanted::marked` that asks for no marks, because none has a later revision.
+const NO_MARKS: i64 = i64::MAX;
 
 pub struct Follower<'w> {
     writer: &'w Writer<'w>,
@@ -98,7 +103,7 @@ impl<'w> Follower<'w> {
             member: None,
             doubted_at: None,
             position,
-            wanted: Wanted { marked: position.map_or(i64::MAX, |it| it.revision - 1), ..Wanted::default() },
+            wanted: Wanted { marked: position.map_or(NO_MARKS, |it| it.revision - 1), ..Wanted::default() },
             leases: None,
             listed_at: Instant::now(),
             stored_at: Instant::now(),
@@ -112,9 +117,10 @@ impl<'w> Follower<'w> {
     pub async fn run(&mut self, is_stopping: &Cell<bool>) -> End {
         let mut trouble = Trouble::default();
         loop {
-            let next = Instant::now() + self.writer.job.arguments.every;
+            let next_step_at = Instant::now() + self.writer.job.arguments.every;
             let is_last = is_stopping.get();
             let had_member = self.member.is_some();
+            // `true` means that the backup has reached the member's revision.
             let result = match self.step_at_member().await {
                 Ok(true) if is_last => return End::Stopped,
                 Ok(is_current) => Ok(is_current),
@@ -130,10 +136,10 @@ impl<'w> Follower<'w> {
                 }
             };
             // A writer that is behind goes on at once. The sleep is in parts to notice a stop.
-            let rests = result == Ok(true);
+            let is_current = result == Ok(true);
             trouble.report(self.writer.job, result.map(drop)).await;
-            while rests && !is_stopping.get() && Instant::now() < next {
-                sleep_until(next.min(Instant::now() + RETRY_AFTER)).await;
+            while is_current && !is_stopping.get() && Instant::now() < next_step_at {
+                sleep_until(next_step_at.min(Instant::now() + RETRY_AFTER)).await;
             }
         }
     }
@@ -182,22 +188,31 @@ impl<'w> Follower<'w> {
     /// Fetches and stores one frame. Returns whether the backup has reached the revision that the
     /// member had.
     async fn step(&mut self, member: &Member) -> Result<bool, Halt> {
+        let Some(frame) = self.fetch_frame(member).await? else { return Ok(false) };
+        let is_current = frame.until == frame.revision;
+        // A frame that stops short of the member's revision does not advance the complete time.
+        let millis = if is_current { frame.millis } else { self.complete_millis };
+        if !frame.is_empty() || self.stored_at.elapsed() > IDLE_PIECE_EVERY {
+            self.report_fetched(member, &frame).await?;
+            self.store(&frame, millis).await?;
+        }
+        self.complete_millis = millis;
+        self.report_saved(member, &frame, millis).await?;
+        self.merge(millis).await?;
+        Ok(is_current)
+    }
+
+    /// Fetches the next frame, gives it the leader's time, and shortens its list of leases. `None`
+    /// if the cluster has compacted the next changes, so that a gap begins.
+    async fn fetch_frame(&mut self, member: &Member) -> Result<Option<Frame>, Halt> {
         let pause = self.leases.as_ref().map(|all| (all.len() / LEASES_PER_SECOND) as u64);
         self.wanted.lists_leases = pause.is_none_or(|seconds| self.listed_at.elapsed().as_secs() >= seconds);
         self.wanted.after = self.position.map(|position| position.revision);
         let fetched = timed(cluster::frame(&member.client, &self.wanted), |frame| frame.millis).await;
         let (mut frame, reading) = match fetched {
             Err(failure) if failure.message.as_deref() == Some(COMPACTED) => {
-                // A restored cluster has compacted everything too, but needs a new line and not a
-                // gap. This report of the unchanged record ends the line in that case.
-                let record = self.writer.record.borrow().clone();
-                self.report(member, record).await?;
-                let revision = self.wanted.after;
-                let text = "the cluster has compacted changes that the backup lacks, so it has a gap";
-                tracing::warn!(revision, "{text}");
-                self.writer.job.note_error(text);
-                self.forget_pieces();
-                return Ok(false);
+                self.begin_gap(member).await?;
+                return Ok(None);
             }
             Err(failure) if failure.message.as_deref() == Some(FUTURE_REVISION) => {
                 return Err(Halt::End(End::Forked));
@@ -217,23 +232,37 @@ impl<'w> Follower<'w> {
         if let Some(known) = &self.leases {
             frame.shorten(known).map_err(|error| Failure::refused(error.to_string()))?;
         }
+        Ok(Some(frame))
+    }
 
-        let is_current = frame.until == frame.revision;
-        // A frame that stops short of the member's revision does not advance the complete time.
-        let millis = if is_current { frame.millis } else { self.complete_millis };
-        if !frame.is_empty() || self.stored_at.elapsed() > IDLE_PIECE_EVERY {
-            let record = self.writer.record.borrow().clone();
-            // At the beginning and after a gap, the backup goes on from where this frame begins.
-            let saved = if self.position.is_some() { record.saved } else { frame.after };
-            // This report must carry bad news too. If the target is gone, the piece fails, and the
-            // report after it is never sent.
-            let has_snapshot = record.has_snapshot && self.position.is_some() && self.writer.is_sound();
-            let fetched = record.fetched.max(frame.until);
-            self.report(member, Record { fetched, saved, has_snapshot, ..record }).await?;
-            self.store(&frame, millis).await?;
-        }
-        self.complete_millis = millis;
+    /// Gives up the changes that the cluster has compacted.
+    async fn begin_gap(&mut self, member: &Member) -> Result<(), Halt> {
+        // A restored cluster has compacted everything too, but needs a new line and not a gap. This
+        // report of the unchanged record ends the line in that case.
+        let record = self.writer.record.borrow().clone();
+        self.report(member, record).await?;
+        let revision = self.wanted.after;
+        let text = "the cluster has compacted changes that the backup lacks, so it has a gap";
+        tracing::warn!(revision, "{text}");
+        self.writer.job.note_error(text);
+        self.forget_pieces();
+        Ok(())
+    }
 
+    /// Enters a frame into the cluster's record as `fetched`, before its piece is stored.
+    async fn report_fetched(&self, member: &Member, frame: &Frame) -> Result<(), Halt> {
+        let record = self.writer.record.borrow().clone();
+        // At the beginning and after a gap, the backup goes on from where this frame begins.
+        let saved = if self.position.is_some() { record.saved } else { frame.after };
+        // This report must carry bad news too. If the target is gone, the piece fails, and the
+        // report after it is never sent.
+        let has_snapshot = record.has_snapshot && self.position.is_some() && self.writer.is_sound();
+        let fetched = record.fetched.max(frame.until);
+        self.report(member, Record { fetched, saved, has_snapshot, ..record }).await
+    }
+
+    /// Enters a frame into the cluster's record as `saved`, unless only the time `millis` is new.
+    async fn report_saved(&self, member: &Member, frame: &Frame, millis: u64) -> Result<(), Halt> {
         let saved = frame.until;
         let users = self.wanted.users.unwrap_or_default();
         let has_snapshot = self.writer.is_sound();
@@ -242,8 +271,7 @@ impl<'w> Follower<'w> {
             self.report(member, Record { saved, users, saved_millis: millis, has_snapshot, ..record })
                 .await?;
         }
-        self.merge(millis).await?;
-        Ok(is_current)
+        Ok(())
     }
 
     /// After a gap, the next piece must not build on the earlier ones, or be merged with them.
@@ -294,7 +322,7 @@ impl<'w> Follower<'w> {
 
         self.wanted.marked = match frame.marks.last() {
             Some(mark) => mark.revision,
-            // The initial `i64::MAX` must give way, or no mark would ever be sent.
+            // An initial `NO_MARKS` must give way, or no mark would ever be sent.
             None => self.wanted.marked.min(frame.until),
         };
         if let Some((version, _)) = &frame.users {

@@ -67,6 +67,12 @@ enum End {
     Stopped,
 }
 
+/// What the process does when a line has ended without a failure.
+enum AfterLine {
+    BeginAnother,
+    Stop,
+}
+
 /// What stays the same from one line to the next.
 #[derive(Clone, Copy)]
 struct Job<'a> {
@@ -169,33 +175,47 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
         };
         is_first = false;
 
-        let is_stopping = Cell::new(false);
-        let mut follower = Follower::new(&writer, position);
-        let mut following = std::pin::pin!(follower.run(&is_stopping));
-        let end = tokio::select! {
-            end = &mut following => end,
-            end = writer.upkeep() => end,
-            end = writer.check_regularly() => end,
-            end = writer.report_regularly() => end,
-            () = signals.next() => {
-                is_stopping.set(true);
-                timeout(STOP_WITHIN, following).await.unwrap_or(End::Stopped)
-            }
-        };
+        match write_line(&writer, position, &mut signals).await? {
+            AfterLine::BeginAnother => {}
+            AfterLine::Stop => return Ok(Exit::Fine),
+        }
+    }
+}
 
-        match end {
-            End::Forked if !is_stopping.get() => {}
-            End::Failed(failure) => {
-                job.note_error(failure.message.as_deref().unwrap_or_default());
-                writer.report_state().await;
-                return Err(failure);
-            }
-            End::Forked | End::Stopped => {
-                // The cluster's status would keep an older state for as long as no writer runs.
-                let _ = timeout(LAST_REPORT_WITHIN, writer.report_state()).await;
-                tracing::info!(revision = writer.record.borrow().saved, "the backup has stopped");
-                return Ok(Exit::Fine);
-            }
+/// Runs the four futures of a writer until one of them ends the line, or a signal comes. After a
+/// signal, only the follower goes on, to store the last changes. `position` is the end of the
+/// line's pieces.
+async fn write_line(
+    writer: &Writer<'_>,
+    position: Option<Position>,
+    signals: &mut Signals,
+) -> Result<AfterLine, Failure> {
+    let is_stopping = Cell::new(false);
+    let mut follower = Follower::new(writer, position);
+    let mut following = std::pin::pin!(follower.run(&is_stopping));
+    let end = tokio::select! {
+        end = &mut following => end,
+        end = writer.upkeep() => end,
+        end = writer.check_regularly() => end,
+        end = writer.report_regularly() => end,
+        () = signals.next() => {
+            is_stopping.set(true);
+            timeout(STOP_WITHIN, following).await.unwrap_or(End::Stopped)
+        }
+    };
+
+    match end {
+        End::Forked if !is_stopping.get() => Ok(AfterLine::BeginAnother),
+        End::Failed(failure) => {
+            writer.job.note_error(failure.message.as_deref().unwrap_or_default());
+            writer.report_state().await;
+            Err(failure)
+        }
+        End::Forked | End::Stopped => {
+            // The cluster's status would keep an older state for as long as no writer runs.
+            let _ = timeout(LAST_REPORT_WITHIN, writer.report_state()).await;
+            tracing::info!(revision = writer.record.borrow().saved, "the backup has stopped");
+            Ok(AfterLine::Stop)
         }
     }
 }

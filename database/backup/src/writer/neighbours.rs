@@ -1,5 +1,6 @@
-//! Notices other lines of a target that grow. It compares each only with itself, because the clock
-//! of its cluster may differ from this one's.
+//! Notices when another line in the writer's target grows, which shows that a second writer is at
+//! work there. Each line is compared only with its own earlier state, because the clock of its
+//! cluster may differ from this one's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ pub struct Neighbours {
     growing: BTreeSet<u64>,
 }
 
-/// The end of a line's pieces. Those of an idle cluster differ only in their time.
+/// The end of a line's pieces. Tips are ordered by the log's index, and then by the time, because
+/// the pieces of an idle cluster differ only in that.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Tip {
     index: u64,
@@ -25,6 +27,11 @@ impl Neighbours {
     pub fn has_begun_to_grow(&mut self, line: &Line) -> bool {
         let tip = line.pieces.iter().map(|piece| Tip { index: piece.to.index, millis: piece.millis }).max();
         let first = *self.first_tips.entry(line.id).or_insert(tip);
-        tip > first && self.growing.insert(line.id)
+        let has_grown = tip.is_some_and(|tip| first.is_none_or(|first| tip > first));
+        if !has_grown {
+            return false;
+        }
+        // The insertion returns `false` for a line that was reported before.
+        self.growing.insert(line.id)
     }
 }

@@ -1,4 +1,10 @@
 //! Stores snapshots and hashes, and removes what is too old.
+//!
+//! The newest snapshot is the `Base`, and the pieces lead on from it. A new snapshot is due at the
+//! base's `due_at`, when the later pieces have become large, or when no pieces connect to a base.
+//! A hash of the keys is saved after each snapshot, and then once per `--hash-every`. No file may
+//! have a revision before the cluster's record of the backup has it, and `witnessed` waits for
+//! that.
 
 use std::time::Duration;
 
@@ -36,6 +42,15 @@ struct Name {
     millis: u64,
 }
 
+/// The times that decide when the next hash is saved, and what follows it.
+#[derive(Default)]
+struct HashTimes {
+    /// When the last hash was saved; `None` makes one due, as after each snapshot.
+    hashed_at: Option<Instant>,
+    /// When a hash last made the replacement of an incomplete snapshot due.
+    replaced_at: Option<Instant>,
+}
+
 impl Writer<'_> {
     /// Runs until it is dropped.
     pub(super) async fn upkeep(&self) -> End {
@@ -46,36 +61,23 @@ impl Writer<'_> {
 
     async fn save_snapshots_and_hashes(&self) -> End {
         let mut trouble = Trouble::default();
-        // When the last hash was saved; `None` makes one due, as after each snapshot.
-        let mut hashed_at: Option<Instant> = None;
-        // When the replacement of an incomplete snapshot was last made due.
-        let mut replaced_at: Option<Instant> = None;
+        let mut times = HashTimes::default();
         loop {
             sleep(self.job.arguments.every.min(RETRY_AFTER)).await;
             let began = Instant::now();
-            // A snapshot waits for the first piece, so that the pieces lead on from it.
+            // A snapshot waits for the first piece, so that the pieces lead on from it. It also
+            // waits while the brake spaces out the replacements of lost snapshots.
             if self.unbroken_since.get().is_none() || self.brake.borrow().holds(began) {
                 continue;
             }
 
             let result = if self.is_snapshot_due() {
-                hashed_at = None;
+                times.hashed_at = None;
                 let saved = self.save_snapshot().await;
                 self.failed_snapshots.update(|count| if saved.is_ok() { 0 } else { count + 1 });
                 saved
-            } else if hashed_at.is_none_or(|at| at.elapsed() >= self.job.arguments.hash_every) {
-                let saved = self.save_hash().await;
-                if saved.is_ok() {
-                    hashed_at = Some(Instant::now());
-                    // A replacement may be incomplete too, so there is at most one per
-                    // `--hash-every`.
-                    let may_replace =
-                        replaced_at.is_none_or(|at| at.elapsed() >= self.job.arguments.hash_every);
-                    if may_replace && self.replace_incomplete_snapshot() {
-                        replaced_at = hashed_at;
-                    }
-                }
-                saved
+            } else if self.has_hash_period_passed(times.hashed_at) {
+                self.save_hash().await.map(|()| self.after_hash(&mut times))
             } else {
                 continue;
             };
@@ -86,14 +88,24 @@ impl Writer<'_> {
         }
     }
 
-    /// Makes a new snapshot due if the last one lacks keys, and returns whether it did. It is
-    /// called after a hash, because a member that can hash its keys has no damage any more. Its
-    /// repair has made no revision, so only a new snapshot brings the repaired keys into the
-    /// backup.
-    fn replace_incomplete_snapshot(&self) -> bool {
-        let Some(base) = self.base.get().filter(|base| base.lacks_keys) else { return false };
-        self.base.set(Some(Base { due_at: Instant::now(), ..base }));
-        true
+    /// Whether `--hash-every` has passed since a time; true without one.
+    fn has_hash_period_passed(&self, since: Option<Instant>) -> bool {
+        since.is_none_or(|at| at.elapsed() >= self.job.arguments.hash_every)
+    }
+
+    /// Notes that a hash was saved, and makes a new snapshot due if the last one lacks keys. A
+    /// member that can hash its keys has no damage any more. Its repair has made no revision, so
+    /// only a new snapshot brings the repaired keys into the backup.
+    fn after_hash(&self, times: &mut HashTimes) {
+        times.hashed_at = Some(Instant::now());
+        // A replacement may be incomplete too, so there is at most one per `--hash-every`.
+        if self.has_hash_period_passed(times.replaced_at)
+            && let Some(base) = self.base.get()
+            && base.lacks_keys
+        {
+            self.base.set(Some(Base { due_at: Instant::now(), ..base }));
+            times.replaced_at = times.hashed_at;
+        }
     }
 
     fn is_snapshot_due(&self) -> bool {
@@ -116,6 +128,8 @@ impl Writer<'_> {
             Ok(snapshot) => self.announce(&member, snapshot).await.map(|()| snapshot),
             failed => failed,
         };
+        // Finishing the upload makes the snapshot visible. After a failure it is aborted, if it has
+        // begun.
         let base = match (sent, upload) {
             (Ok(snapshot), Some(upload)) => {
                 upload.finish().await.map_err(|error| self.job.target.failure(error))?;
@@ -165,7 +179,7 @@ impl Writer<'_> {
         let mut sealer = Sealer::new(self.job.recipients);
         let mut beginning = Vec::new();
         let mut bytes = 0;
-        let mut named = None;
+        let mut name = None;
         let write = async |part: &[u8]| {
             if let Some(upload) = upload.as_mut() {
                 let sealed = sealer.add(part);
@@ -173,6 +187,8 @@ impl Writer<'_> {
                 upload.write(&sealed);
                 return upload.wait_for_capacity(2).await.map_err(failed);
             }
+
+            // The upload has not begun, because the revision is not known yet.
             beginning.extend_from_slice(part);
             let revision = revision_of(&beginning).map_err(|error| Failure::refused(error.to_string()))?;
             if let Some(revision) = revision {
@@ -185,13 +201,13 @@ impl Writer<'_> {
                 let mut begun = WriteMultipart::new_with_chunk_size(parts, PART_BYTES);
                 begun.write(&sealed);
                 *upload = Some(begun);
-                named = Some(Name { at, millis });
+                name = Some(Name { at, millis });
             }
             Ok(())
         };
 
         let left_out = download(channel.clone(), Form::Synod, None, write).await?;
-        let Some((Name { at, millis }, upload)) = named.zip(upload.as_mut()) else {
+        let Some((Name { at, millis }, upload)) = name.zip(upload.as_mut()) else {
             return Err(Failure::refused("expected a snapshot from the member, found only its beginning"));
         };
         let end = sealer.finish();

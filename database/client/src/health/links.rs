@@ -1,4 +1,8 @@
 //! The links between the members, as their failure detectors measure them.
+//!
+//! Both ends of a link may report it, and the two reports make one row. A report's `via` is the
+//! member through which the link takes a detour, or 0 if it is direct. The parameter `name` gives
+//! the name of the member with an id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,14 +41,19 @@ impl Links {
 
     /// Each pair of members once, in the order of their names.
     fn pairs(&self, name: &dyn Fn(u64) -> String) -> Vec<Pair> {
-        let named = |id: u64| (name(id), id);
-        let ordered = |&(from, to): &(u64, u64)| (named(from).min(named(to)), named(from).max(named(to)));
-        let pairs: BTreeSet<_> = self.0.keys().map(ordered).collect();
-        pairs.into_iter().map(|((_, one), (_, other))| Pair { one, other }).collect()
+        // A member is sorted by its name, and by its id if two names are equal.
+        let sort_key = |id: u64| (name(id), id);
+        let mut pairs = BTreeSet::new();
+        for &(from, to) in self.0.keys() {
+            let mut ends = [sort_key(from), sort_key(to)];
+            ends.sort();
+            pairs.insert(ends);
+        }
+        pairs.into_iter().map(|[(_, one), (_, other)]| Pair { one, other }).collect()
     }
 
     /// A figure of a pair, from whichever end has it.
-    fn either<T>(&self, Pair { one, other }: Pair, figure: impl Fn(&Link) -> Option<T>) -> Option<T> {
+    fn at_either_end<T>(&self, Pair { one, other }: Pair, figure: impl Fn(&Link) -> Option<T>) -> Option<T> {
         [(one, other), (other, one)].iter().find_map(|ends| figure(self.0.get(ends)?))
     }
 
@@ -56,7 +65,7 @@ impl Links {
 
     /// The third member through which the pair is connected; `None` for a direct link.
     fn via(&self, pair: Pair) -> Option<u64> {
-        self.either(pair, |link| Some(link.via).filter(|via| *via != 0))
+        self.at_either_end(pair, |link| Some(link.via).filter(|via| *via != 0))
     }
 
     /// Sentences about the first detour and the largest offset, each with a space before it.
@@ -86,8 +95,8 @@ impl Links {
         let mut pairs = self.pairs(name);
         let members: BTreeSet<u64> = pairs.iter().flat_map(|&Pair { one, other }| [one, other]).collect();
         if members.len() > ALL_PAIRS_MEMBERS_MAX {
-            let is_led = |Pair { one, other }| leader.is_some_and(|id| id == one || id == other);
-            pairs.retain(|pair| is_led(*pair) || self.via(*pair).is_some());
+            let has_leader = |Pair { one, other }| leader.is_some_and(|id| id == one || id == other);
+            pairs.retain(|pair| has_leader(*pair) || self.via(*pair).is_some());
         }
         if pairs.is_empty() {
             return None;
@@ -98,16 +107,16 @@ impl Links {
 
     fn row(&self, pair: Pair, name: &dyn Fn(u64) -> String) -> Vec<String> {
         let Pair { one, other } = pair;
-        let known = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
-        let sync = |ends| known(self.0.get(&ends).and_then(|link: &Link| link.sync_seconds).map(time));
+        let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+        let sync = |ends| or_dash(self.0.get(&ends).and_then(|link: &Link| link.sync_seconds).map(time));
         let via = self.via(pair).map(|via| format!(" via {}", name(via)));
         vec![
             format!("{} - {}{}", name(one), name(other), via.unwrap_or_default()),
-            known(self.either(pair, |link| link.round_trip_seconds).map(time)),
-            known(self.either(pair, |link| link.phi).map(|phi| format!("{phi:.1}"))),
+            or_dash(self.at_either_end(pair, |link| link.round_trip_seconds).map(time)),
+            or_dash(self.at_either_end(pair, |link| link.phi).map(|phi| format!("{phi:.1}"))),
             // A member reports the sync time of its peer, so `one`'s own time comes first.
             format!("{} / {}", sync((other, one)), sync((one, other))),
-            known(self.offset(pair).map(signed_time)),
+            or_dash(self.offset(pair).map(signed_time)),
         ]
     }
 

@@ -5,6 +5,9 @@
 //! for one that fails. The text has three parts: the *standing* gives the verdict and says how many
 //! members may fail, *remarks* name single troubles, and the *advice* is about steps that may lose
 //! data.
+//!
+//! For example, five working voters of which one lags have four reliable ones. The majority is
+//! three, so one more member may fail.
 
 mod links;
 mod outlooks;
@@ -67,11 +70,13 @@ pub struct Report {
     pub shards: Option<Health>,
     /// What each member and endpoint takes for its cluster.
     pub views: Views,
+    /// What the members report about their connections to each other.
     pub(crate) links: Links,
     /// The release of Synod that each member runs, by id, for those that report one.
     releases: BTreeMap<u64, Release>,
     /// The offset of each member's clock from this host's, by id, for those that tell their time.
     clocks: BTreeMap<u64, ClockOffset>,
+    /// What the members of a divided keyspace report about the planner and about their peers.
     outlooks: Outlooks,
     /// What each member says about its own data, by id, for those that answer.
     diagnoses: BTreeMap<u64, Diagnosis>,
@@ -217,8 +222,8 @@ impl Report {
             (Some(allowed), Some(leader)) => {
                 let verdict = self.verdict();
                 let leader = self.name_of(leader);
-                let stop = if self.observers.is_empty() { ';' } else { '.' };
-                format!("{verdict:?}: {counted}, {leader} leads{stop} {}.", self.may_fail(allowed))
+                let punctuation = if self.observers.is_empty() { ';' } else { '.' };
+                format!("{verdict:?}: {counted}, {leader} leads{punctuation} {}.", self.may_fail(allowed))
             }
             _ => format!("Unhealthy: {counted}, {}.", self.cause()),
         }
@@ -294,28 +299,35 @@ impl Report {
     /// A clause that says how many members may fail. `allowed` is the number that the majority of
     /// the voters allows. The replicas of the shards may allow fewer.
     fn may_fail(&self, allowed: usize) -> String {
-        let of_shards = self.shards.as_ref().map_or(allowed, |shards| shards.losses_allowed.unwrap_or(0));
         if !self.observers.is_empty() && self.shards.is_none() {
-            let allowed = match (allowed, self.voters().all(|voter| self.is_reliable(voter))) {
-                (0, true) => "none".to_owned(),
-                (0, false) => "no more".to_owned(),
-                (allowed, true) => allowed.to_string(),
-                (allowed, false) => format!("{allowed} more"),
-            };
-            return format!("{} vote, {allowed} of them may fail", self.voters().count());
+            return self.voters_that_may_fail(allowed);
         }
 
+        let allowed_by_shards =
+            self.shards.as_ref().map_or(allowed, |shards| shards.losses_allowed.unwrap_or(0));
         let votes = if self.observers.is_empty() {
             String::new()
         } else {
             format!("{} vote; ", self.voters().count())
         };
         let more = if self.members.iter().all(|member| self.is_reliable(member)) { "" } else { "more " };
-        match allowed.min(of_shards) {
+        match allowed.min(allowed_by_shards) {
             0 => format!("{votes}no {more}member may fail"),
             1 => format!("{votes}1 {more}member may fail"),
             many => format!("{votes}{many} {more}members may fail"),
         }
+    }
+
+    /// That clause for an undivided cluster with observers, such as "5 vote, 2 of them may fail".
+    fn voters_that_may_fail(&self, allowed: usize) -> String {
+        let are_all_reliable = self.voters().all(|voter| self.is_reliable(voter));
+        let how_many = match (allowed, are_all_reliable) {
+            (0, true) => "none".to_owned(),
+            (0, false) => "no more".to_owned(),
+            (allowed, true) => allowed.to_string(),
+            (allowed, false) => format!("{allowed} more"),
+        };
+        format!("{} vote, {how_many} of them may fail", self.voters().count())
     }
 
     /// The remarks and the advice, each with a space before it.

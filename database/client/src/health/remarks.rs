@@ -102,6 +102,7 @@ impl Grouped {
     /// A sentence for each text, which is the rest of a sentence about one member.
     pub fn sentences(&self) -> impl Iterator<Item = String> {
         self.0.iter().map(|(text, names)| {
+            // The text is in the singular, so several members need "Each of" before them.
             let each_of = verb(names.len(), "", "Each of ");
             format!("{each_of}{} {text}.", listed(names))
         })
@@ -122,9 +123,9 @@ struct Recency {
 impl Report {
     /// Sentences about the members that are stalled, recovering, behind or cut off.
     pub(super) fn about_members(&self) -> Vec<String> {
-        let mut said = Grouped::default();
+        let mut remarks = Grouped::default();
         for member in &self.members {
-            let mut say = |text: &str| said.add(name(&member.member), text);
+            let mut say = |text: &str| remarks.add(name(&member.member), text);
             for ailment in member.errors().filter(|error| Error::of(error).is_ailment()) {
                 say(&format!("is {ailment}"));
             }
@@ -141,7 +142,7 @@ impl Report {
                 }
             }
         }
-        said.sentences().collect()
+        remarks.sentences().collect()
     }
 
     /// The alarms, and the errors that are as bad, as parts of a sentence.
@@ -194,8 +195,8 @@ impl Report {
     }
 
     /// What to do if no member can become the leader. Each member bases its advice on the members
-    /// that it hears, and so may overlook the newest log. Only the member that has that log cannot,
-    /// so its advice counts.
+    /// that it hears, and so may overlook the newest log. The advice is therefore taken from the
+    /// member that has that log.
     pub(super) fn advice_on_forcing(&self) -> Option<String> {
         if self.answering().any(|(_, status)| status.leader != 0) || self.views.is_split() {
             return None;
@@ -210,8 +211,8 @@ impl Report {
 
         let chosen = self.diagnosis(newest).member_to_force?;
         let down = Vec::from_iter(self.silent().map(name));
-        let answers = self.answering().any(|(member, _)| member.id == chosen);
-        if down.is_empty() || !answers || self.failures_allowed().is_some() {
+        let chosen_answers = self.answering().any(|(member, _)| member.id == chosen);
+        if down.is_empty() || !chosen_answers || self.failures_allowed().is_some() {
             return None;
         }
         let chosen = self.name_of(chosen);
@@ -263,7 +264,8 @@ impl Report {
             }
         }
 
-        // If the member to force is itself older, it accepts the flag beside any without a leader.
+        // If the member to force is itself of an older version, it accepts the flag while others
+        // run, as long as they have no leader.
         let is_older_forced = older.iter().any(|member| Some(member.member.id) == diagnosis.member_to_force);
         if older.is_empty() || is_older_forced {
             return String::new();

@@ -67,62 +67,13 @@ impl Health {
     fn with_ailing(survey: &Survey, ailing: &[u64]) -> Health {
         let shards = &survey.map.shards;
         let copies = survey.map.copies as usize;
-        let ranks = |is: &dyn Fn(usize, &Shard) -> bool| -> Vec<usize> {
-            (0..shards.len()).filter(|rank| is(*rank, &shards[*rank])).collect()
-        };
-        // The replicas that answer. One that catches up counts, as it does when the members decide
-        // whether to take a change.
-        let up = |shard: &Shard| shard.replicas.iter().filter(|id| survey.answer(**id).is_some()).count();
-        // The replicas that answer beyond a majority; `None` without a majority.
-        let spare = |shard: &Shard| up(shard).checked_sub(shard.replicas.len() / 2 + 1);
-        let weak = |shard: &Shard| shard.replicas.iter().filter(|id| ailing.contains(id)).count();
-        // `None` is the least `Option`, so a single shard without a majority makes the result
-        // `None`.
-        let losses_allowed =
-            shards.iter().map(|shard| Some(spare(shard)?.saturating_sub(weak(shard)))).min().flatten();
-        // The ranks of the shards of which no replica answers, of those with only a minority, and
-        // of those with a majority but fewer replicas than wanted.
-        let away = ranks(&|_, shard| up(shard) == 0);
-        let frozen = ranks(&|_, shard| up(shard) > 0 && spare(shard).is_none());
-        let short = ranks(&|_, shard| spare(shard).is_some() && up(shard) < copies);
-
-        let mut text = String::new();
-        if short.is_empty()
-            && let Some(allowed) = losses_allowed
-        {
-            let allowed = if allowed == 0 { "none".to_owned() } else { allowed.to_string() };
-            text += &format!(" Each key has {}; {allowed} may be lost.", counted(copies, "copy"));
-        }
-        let mut say = |ranks: &[usize], singular, plural| {
-            if !ranks.is_empty() {
-                // The phrase begins with "shard", which gets a capital here.
-                text += &format!(" S{} {}.", &words::shards(ranks)[1..], verb(ranks.len(), singular, plural));
-            }
-        };
-        say(
-            &away,
-            "is unavailable: none of its replicas answers",
-            "are unavailable: none of their replicas answers",
-        );
-        say(
-            &frozen,
-            "takes no changes: most of its replicas are down",
-            "take no changes: most of their replicas are down",
-        );
-        say(&short, "has too few copies", "have too few copies");
-
+        let losses_allowed = losses_allowed(survey, ailing);
+        let shortages = Shortages::of(survey);
         let verdict = match losses_allowed {
             None => Verdict::Unhealthy,
-            Some(_) if !short.is_empty() => Verdict::Degraded,
+            Some(_) if !shortages.too_few_copies.is_empty() => Verdict::Degraded,
             Some(_) => Verdict::Healthy,
         };
-        let entries = survey.map.log_entries;
-        if losses_allowed.is_none() && entries > LOG_ENTRIES_NOTABLE {
-            text += &format!(
-                " The log is held back for the missing replicas: it has {} entries.",
-                grouped(entries)
-            );
-        }
 
         let down = shards.iter().flat_map(|shard| &shard.target).filter(|id| survey.answer(**id).is_none());
         let able = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner);
@@ -130,8 +81,8 @@ impl Health {
         Health {
             verdict,
             losses_allowed,
-            text: text + &copying(survey),
-            lost: survey.names(away.iter().flat_map(|rank| &shards[*rank].replicas)),
+            text: sentences(survey, &shortages, losses_allowed),
+            lost: survey.names(shortages.unavailable.iter().flat_map(|rank| &shards[*rank].replicas)),
             down: BTreeSet::from_iter(down.copied()).into_iter().collect(),
             lacks_copies: shards.iter().any(|shard| shard.target.len() < copies),
             silent: BTreeSet::from_iter(silent.map(|peer| peer.member.id)).into_iter().collect(),
@@ -152,6 +103,8 @@ impl Health {
             );
         }
         let assessment = outlook.assessment.clone().unwrap_or_else(|| self.estimate(outlook));
+        // The members that the operator is told to start: the absent ones that shall hold a shard
+        // or whose whole zone is absent, unless their absence is announced.
         let mut down = [&self.down[..], &assessment.absent_with_zone].concat();
         down.retain(|id| self.silent.contains(id) && !outlook.away_seconds.contains_key(id));
         let down = names(&down, name);
@@ -221,11 +174,105 @@ impl Health {
     }
 }
 
+/// The ranks of the shards that lack replicas, by how many of their replicas answer.
+#[derive(Default)]
+struct Shortages {
+    /// No replica answers.
+    unavailable: Vec<usize>,
+    /// Some replicas answer, but no majority.
+    without_majority: Vec<usize>,
+    /// A majority answers, but fewer replicas than each shard shall have.
+    too_few_copies: Vec<usize>,
+}
+
+impl Shortages {
+    fn of(survey: &Survey) -> Shortages {
+        let mut shortages = Shortages::default();
+        for (rank, shard) in survey.map.shards.iter().enumerate() {
+            let answering = answering_replicas(survey, shard);
+            if answering == 0 {
+                shortages.unavailable.push(rank);
+            } else if answering < majority(shard) {
+                shortages.without_majority.push(rank);
+            } else if answering < survey.map.copies as usize {
+                shortages.too_few_copies.push(rank);
+            }
+        }
+        shortages
+    }
+}
+
+/// The number of a shard's replicas that answer. One that catches up counts, as it does when the
+/// members decide whether to take a change.
+fn answering_replicas(survey: &Survey, shard: &Shard) -> usize {
+    shard.replicas.iter().filter(|id| survey.answer(**id).is_some()).count()
+}
+
+fn majority(shard: &Shard) -> usize {
+    shard.replicas.len() / 2 + 1
+}
+
+/// The least number of replicas that a shard has beyond its majority, not counting the `ailing`
+/// ones. `None` if some shard has no majority.
+fn losses_allowed(survey: &Survey, ailing: &[u64]) -> Option<usize> {
+    let mut by_shard = Vec::new();
+    for shard in &survey.map.shards {
+        let beyond_majority = answering_replicas(survey, shard).checked_sub(majority(shard))?;
+        let ailing_replicas = shard.replicas.iter().filter(|id| ailing.contains(id)).count();
+        by_shard.push(beyond_majority.saturating_sub(ailing_replicas));
+    }
+    by_shard.into_iter().min()
+}
+
+/// The sentences about the shards, each with a space before it.
+fn sentences(survey: &Survey, shortages: &Shortages, losses_allowed: Option<usize>) -> String {
+    let mut text = String::new();
+    if shortages.too_few_copies.is_empty()
+        && let Some(allowed) = losses_allowed
+    {
+        let copies = survey.map.copies as usize;
+        let allowed = if allowed == 0 { "none".to_owned() } else { allowed.to_string() };
+        text += &format!(" Each key has {}; {allowed} may be lost.", counted(copies, "copy"));
+    }
+
+    text += &about_shards(
+        &shortages.unavailable,
+        "is unavailable: none of its replicas answers",
+        "are unavailable: none of their replicas answers",
+    );
+    text += &about_shards(
+        &shortages.without_majority,
+        "takes no changes: most of its replicas are down",
+        "take no changes: most of their replicas are down",
+    );
+    text += &about_shards(&shortages.too_few_copies, "has too few copies", "have too few copies");
+
+    let entries = survey.map.log_entries;
+    if losses_allowed.is_none() && entries > LOG_ENTRIES_NOTABLE {
+        text +=
+            &format!(" The log is held back for the missing replicas: it has {} entries.", grouped(entries));
+    }
+    text + &copying(survey)
+}
+
+/// A sentence whose subject is the shards with these ranks; empty if there are none.
+fn about_shards(ranks: &[usize], singular: &str, plural: &str) -> String {
+    if ranks.is_empty() {
+        return String::new();
+    }
+    format!(" {} {}.", capitalized(&words::shards(ranks)), verb(ranks.len(), singular, plural))
+}
+
+/// Gives a capital to a phrase that begins with "shard".
+fn capitalized(phrase: &str) -> String {
+    format!("S{}", &phrase[1..])
+}
+
 /// A sentence about the copies that are being made.
 fn copying(survey: &Survey) -> String {
     match (survey.pending().count(), first_obstacle(survey)) {
         (0, _) => String::new(),
-        (_, Some(obstacle)) => format!(" S{}.", &obstacle[1..]),
+        (_, Some(obstacle)) => format!(" {}.", capitalized(&obstacle)),
         (count, None) => format!(" {} {} being copied.", counted(count, "replica"), verb(count, "is", "are")),
     }
 }

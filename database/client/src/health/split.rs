@@ -2,6 +2,9 @@
 //!
 //! The answers come at slightly different times, and a member may lag. So neither two leaders nor
 //! two lists prove a split. Together they do, and so do two leaders of one term, or two ids.
+//!
+//! A *side* of a split is a group of members that agree on the cluster and its leader. Without a
+//! split there may still be *strangers*: members that run although the leader does not list them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +37,7 @@ impl View {
 
     fn is_split_from(&self, other: &View) -> bool {
         let have_two_leaders = self.leader != other.leader && self.leader != 0 && other.leader != 0;
-        self.cluster != other.cluster || have_two_leaders && (self.term == other.term || self.lacks(other))
+        self.cluster != other.cluster || (have_two_leaders && (self.term == other.term || self.lacks(other)))
     }
 }
 
@@ -89,49 +92,65 @@ impl Views {
     /// given up may have writes that no other has, so the advice compares the revisions.
     pub fn advice(&self) -> Option<String> {
         if self.is_split() {
-            let mut revisions = Vec::new();
-            for side in self.sides().into_values() {
-                if let Some(newest) = side.into_iter().max_by_key(|view| view.revision) {
-                    revisions.push(format!("{} has revision {}", self.name_of(newest.id), newest.revision));
-                }
-            }
-            revisions.sort();
-            return Some(format!(
-                "Choose the cluster to keep: {}, and each may have writes that the other lacks. Save those that you \
-                 need from the other, stop its members, delete their data, and add them again: {MANUAL}.",
-                revisions.join(", ")
-            ));
+            return Some(self.advice_on_split());
         }
-
         let (leader, strangers) = self.strangers()?;
         let newest = strangers.iter().max_by_key(|view| view.revision)?;
-        if newest.revision <= leader.revision {
-            // A lower revision proves little. Without a leader, a member does not apply the last
-            // entries that it had before a crash. So the ends of the logs are compared too.
-            if let Some(longest) = strangers.iter().max_by_key(|view| view.last_index)
-                && let (Some(theirs), Some(own)) = (longest.last_index, leader.last_index)
-                && theirs > own
-            {
-                return Some(format!(
-                    "{0} may have newer data than the cluster: its log ends at entry {theirs}, and the leader's at \
-                     {own}. Stop every member that is not listed, because such members can form a second cluster, and \
-                     keep the data directory of {0}.",
-                    self.name_of(longest.id)
-                ));
-            }
-            return Some(
-                "Stop every member that is not listed, because such members can form a second cluster. Keep their \
-                 data directories until you are sure that the cluster has all their writes."
-                    .to_owned(),
-            );
+        if newest.revision > leader.revision {
+            return Some(self.advice_on_newer_revision(leader, newest));
         }
-        Some(format!(
+        // A lower revision proves little. Without a leader, a member does not apply the last
+        // entries that it had before a crash. So the ends of the logs are compared too.
+        if let Some(advice) = self.advice_on_longer_log(leader, &strangers) {
+            return Some(advice);
+        }
+        Some(
+            "Stop every member that is not listed, because such members can form a second cluster. Keep their \
+             data directories until you are sure that the cluster has all their writes."
+                .to_owned(),
+        )
+    }
+
+    fn advice_on_split(&self) -> String {
+        let mut revisions = Vec::new();
+        for side in self.sides().into_values() {
+            if let Some(newest) = side.into_iter().max_by_key(|view| view.revision) {
+                revisions.push(format!("{} has revision {}", self.name_of(newest.id), newest.revision));
+            }
+        }
+        revisions.sort();
+        format!(
+            "Choose the cluster to keep: {}, and each may have writes that the other lacks. Save those that you \
+             need from the other, stop its members, delete their data, and add them again: {MANUAL}.",
+            revisions.join(", ")
+        )
+    }
+
+    fn advice_on_newer_revision(&self, leader: &View, stranger: &View) -> String {
+        format!(
             "{0} has newer data than the cluster: revision {1}, where the leader has {2}. Keep its data directory. To \
              go on from that, stop the others, and restart {0} once with --force-new-cluster. That gives up the writes \
              that the cluster has accepted without {0}. To give up the data of {0} instead, stop it.",
-            self.name_of(newest.id),
-            newest.revision,
+            self.name_of(stranger.id),
+            stranger.revision,
             leader.revision
+        )
+    }
+
+    /// `None` unless the log of a stranger is known to be longer than the leader's.
+    fn advice_on_longer_log(&self, leader: &View, strangers: &[&View]) -> Option<String> {
+        // An unknown end, `None`, is less than any known one.
+        let longest = strangers.iter().max_by_key(|view| view.last_index)?;
+        let theirs = longest.last_index?;
+        let own = leader.last_index?;
+        if theirs <= own {
+            return None;
+        }
+        Some(format!(
+            "{0} may have newer data than the cluster: its log ends at entry {theirs}, and the leader's at \
+             {own}. Stop every member that is not listed, because such members can form a second cluster, and \
+             keep the data directory of {0}.",
+            self.name_of(longest.id)
         ))
     }
 

@@ -53,6 +53,7 @@ impl Figures {
             Ok(Kind::Puts) => Figures::of(Column::Puts, row.count / seconds),
             Ok(Kind::Events) => Figures::of(Column::Events, row.count / seconds),
             Ok(Kind::Deletions) => Figures::of(Column::Deleted, row.count),
+            // A row of sizes has its size in `bytes_in`, and has no traffic.
             Ok(Kind::Present) => return Figures::of(Column::Present, row.bytes_in),
             Ok(Kind::History) => return Figures::of(Column::History, row.bytes_in),
             // A later version may count more.
@@ -83,7 +84,8 @@ impl Figures {
 
     pub(super) fn to_json(self, columns: &[Column]) -> Map<String, Value> {
         let field = |column: &Column| {
-            let is_rate = (*column as usize) < Column::Deleted as usize;
+            let is_rate = !matches!(column, Column::Deleted | Column::Present | Column::History);
+            // A rate keeps three decimals, and a count or a size keeps none.
             let scale = if is_rate { 1e3 } else { 1.0 };
             let rounded = (self[*column] * scale).round() / scale;
             (NAMES[*column as usize].to_owned(), rounded.into())

@@ -2,6 +2,11 @@
 //!
 //! Each member counts the requests of its own clients, so all are asked. The sizes of keys are the
 //! same at each member that holds them, so only as many are asked as it takes to cover all keys.
+//!
+//! Members answer with *rows*. A row of traffic counts one kind of access, such as puts, and comes
+//! in two lists: by key and client, and by client alone. The rows of the kind `Requests` count
+//! whole calls, and have no key. `Top` turns rows into `Figures`, and sums these by key and by
+//! client. A member's sizes come with the *spans* of keys that they cover.
 
 mod figures;
 mod prefixes;
@@ -89,15 +94,17 @@ impl Top {
 
         // The rows by client alone are more exact, but only those with keys are limited to the
         // prefix.
-        let client_rows = if self.prefix.is_empty() { clients } else { keys };
-        for row in client_rows {
-            // Among the rows by client, the bytes of a call include those of its reads and changes.
-            // They must not be counted twice.
-            let counts_bytes = !self.prefix.is_empty() || matches!(row.kind(), Kind::Requests | Kind::Events);
-            let own = Figures::of_row(&row, seconds, counts_bytes);
-            let usage = self.clients.entry((row.address, row.user)).or_default();
-            usage.figures.add(&own);
-            usage.slowest_seconds = usage.slowest_seconds.max(row.slowest_seconds);
+        if self.prefix.is_empty() {
+            for row in clients {
+                // The bytes of a call include those of its reads and changes. They must not be
+                // counted twice.
+                let counts_bytes = matches!(row.kind(), Kind::Requests | Kind::Events);
+                self.add_client(row, seconds, counts_bytes);
+            }
+        } else {
+            for row in keys {
+                self.add_client(row, seconds, true);
+            }
         }
     }
 
@@ -118,8 +125,17 @@ impl Top {
         self.keys.entry(row.key.clone()).or_default().add(&Figures::of_row(row, seconds, true));
     }
 
+    fn add_client(&mut self, row: Row, seconds: f64, counts_bytes: bool) {
+        let figures = Figures::of_row(&row, seconds, counts_bytes);
+        let usage = self.clients.entry((row.address, row.user)).or_default();
+        usage.figures.add(&figures);
+        usage.slowest_seconds = usage.slowest_seconds.max(row.slowest_seconds);
+    }
+
     /// Whether the sizes of all keys are known.
     pub fn has_sizes(&self) -> bool {
+        // This goes from the smallest key through one span after the other, until a key is in none,
+        // or a span has an empty end, which means no upper bound.
         let mut reached: &[u8] = &[];
         while let Some(span) = self.sized.iter().find(|span| contains(span, reached)) {
             if span.end.is_empty() {

@@ -1,6 +1,11 @@
 //! The memory of the Cluster page: the rate of requests, recent events, and the last answer of each
-//! member. It learns from rounds of questions, which stop while no page is open. The requests of
-//! such a pause come from the counts that the members keep for `synod top`.
+//! member. It learns from rounds of questions, which stop while no page is open. That is a *pause*.
+//!
+//! The chart consists of *samples*, each with the requests of one interval. A round brings each
+//! member's *count* of answered requests, and a sample is usually the difference between the counts
+//! of two rounds. Across a pause, that difference does not tell when the requests came. The samples
+//! of a pause therefore come from the *traffic* that the members keep for `synod top`: their rates
+//! in *steps* of ten seconds.
 //!
 //! The page of a development cluster has a *button* that crashes the leader (`stop.rs`). It reports
 //! the crash and the next election itself, with more exact times than rounds can give.
@@ -38,7 +43,7 @@ pub struct History {
     button_reported_at: Option<Instant>,
     last_round: Option<Instant>,
     /// The counts of requests in the last round that was used for a sample.
-    counted: Option<Counts>,
+    last_counts: Option<Counts>,
     /// The intervals of the chart, oldest first.
     samples: VecDeque<Sample>,
     /// The newest events, oldest first.
@@ -111,7 +116,7 @@ impl History {
     /// Whether a round at `now` comes too long after the last counts to tell when the requests in
     /// between came. That round should then ask for the traffic that the members remember.
     pub fn has_paused(&self, now: Instant) -> bool {
-        self.counted.as_ref().is_none_or(|counted| now.duration_since(counted.at) > PAUSE_MAX)
+        self.last_counts.as_ref().is_none_or(|counts| now.duration_since(counts.at) > PAUSE_MAX)
     }
 
     fn observe_member(&mut self, round: &Round, member: &MemberStatus, moment: Moment) {
@@ -190,26 +195,25 @@ impl History {
         let counts =
             round.details.iter().filter_map(|(id, details)| Some((*id, details["answered"].as_u64()?)));
         let counts: BTreeMap<u64, u64> = counts.collect();
-        let last = self.counted.as_ref().map(|counted| counted.at);
-        let is_early = last.is_some_and(|last| round.at < last + SAMPLE_SPAN_MIN);
+        let counted_at = self.last_counts.as_ref().map(|last| last.at);
+        let is_early = counted_at.is_some_and(|at| round.at < at + SAMPLE_SPAN_MIN);
         if counts.is_empty() || is_early {
             return;
         }
 
-        let before = self.counted.take().or_else(|| Counts::at_start(round, &counts));
+        let before = self.last_counts.take().or_else(|| Counts::at_start(round, &counts));
         let measured = before.and_then(|before| before.sample_until(round, &counts));
         // The time since the last counts that this sample does not cover was a pause.
         let pause_end = measured.as_ref().map_or(round.at, |sample| sample.from);
-        self.recall(round, last, pause_end);
+        self.fill_pause(round, counted_at, pause_end);
         self.samples.extend(measured);
-        self.counted = Some(Counts { at: round.at, by_member: counts });
+        self.last_counts = Some(Counts { at: round.at, by_member: counts });
         self.samples.retain(|sample| round.at.duration_since(sample.to) <= CHART_SPAN);
     }
 
     /// Adds samples for the pause from `since` to `until`, as far back as any member remembers its
     /// traffic. `since` is `None` if there were no counts before.
-    fn recall(&mut self, round: &Round, since: Option<Instant>, until: Instant) {
-        let ago = |at| round.at.duration_since(at);
+    fn fill_pause(&mut self, round: &Round, since: Option<Instant>, until: Instant) {
         let remembered = round.traffic.iter().flat_map(steps).map(|step| step.began_ago).fold(0.0, f64::max);
         let remembered = Duration::from_secs_f64(remembered.min(CHART_SPAN.as_secs_f64()));
         let remembered_since = round.at.checked_sub(remembered);
@@ -219,15 +223,7 @@ impl History {
             // A short remainder joins the last step.
             let step_end = from + TRAFFIC_STEP;
             let to = if step_end + PAUSE_MAX < until { step_end } else { until };
-            let oldest = ago(from).as_secs_f64();
-            let newest = ago(to).as_secs_f64();
-            // The steps of each member begin at its own start, so they count by their overlaps.
-            let share = |step: TrafficStep| {
-                let overlap = step.began_ago.min(oldest) - step.ended_ago.max(newest);
-                step.rate * overlap.max(0.0)
-            };
-            let requests: f64 = round.traffic.iter().flat_map(steps).map(share).sum();
-            self.samples.push_back(Sample { from, to, requests: requests.round() as u64 });
+            self.samples.push_back(Sample { from, to, requests: remembered_requests(round, from, to) });
             from = to;
         }
     }
@@ -332,6 +328,21 @@ fn steps(traffic: &TrafficResponse) -> impl Iterator<Item = TrafficStep> {
         let began_ago = traffic.seconds + length * f64::from(number);
         TrafficStep { began_ago, ended_ago: (began_ago - length).max(0.0), rate: f64::from(*rate) }
     })
+}
+
+/// The requests of all members between two times, according to their traffic.
+///
+/// The steps of each member begin at its own start, so they count by their overlaps. A step from 14
+/// to 4 seconds ago adds 6 seconds of its rate to the last 10 seconds.
+fn remembered_requests(round: &Round, from: Instant, to: Instant) -> u64 {
+    let from_ago = round.at.duration_since(from).as_secs_f64();
+    let to_ago = round.at.duration_since(to).as_secs_f64();
+    let share = |step: TrafficStep| {
+        let overlap = step.began_ago.min(from_ago) - step.ended_ago.max(to_ago);
+        step.rate * overlap.max(0.0)
+    };
+    let requests: f64 = round.traffic.iter().flat_map(steps).map(share).sum();
+    requests.round() as u64
 }
 
 /// The milliseconds from `at` to `now`.

@@ -11,6 +11,10 @@
 //! offsets: the quickest of many responses bounds a clock far more tightly than the one request
 //! does.
 //!
+//! For example, a message leaves part A at 50 by A's clock, and reaches part B at 20 by B's. So
+//! B's offset exceeds A's by at least 30. An answer that leaves B at 25 and reaches A at 65 shows
+//! that it does so by at most 40. The middle is 35, with an error of 5.
+//!
 //! Clocks that drift can make the bounds contradict each other. Then all bounds are loosened until
 //! they agree, and that slack counts as error.
 
@@ -43,18 +47,7 @@ pub struct Flight {
 
 /// Chooses the offsets, as the header describes.
 pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Clocks {
-    // `bounds[a][b]` is the most by which the offset of b exceeds that of a. This process is last.
-    let own = gathered.parts.len();
-    let mut bounds = vec![vec![UNBOUNDED; own + 1]; own + 1];
-    for (number, part) in gathered.parts.iter().enumerate() {
-        bounds[own][number] = part.began_by;
-        bounds[number][own] = -part.began_after;
-    }
-    for Flight { from, left, to, arrived } in flights {
-        // The bound follows from `offset[from] + left <= offset[to] + arrived`.
-        bounds[to][from] = bounds[to][from].min(arrived - left);
-    }
-
+    let bounds = direct_bounds(gathered, flights);
     let mut slack = 0;
     let distances = loop {
         match shortest_paths(&bounds, slack) {
@@ -62,30 +55,60 @@ pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Cloc
             None => slack = SLACK_MIN.max(2 * slack),
         }
     };
+    let offsets = choose_offsets(&distances);
 
-    // With any clock as the base, the distances from it are a solution, and so are the negated
-    // distances to it. `middle` is the mean of all these, which fixes only the differences.
-    let sum =
-        |clock: usize| (0..=own).map(|base| distances[base][clock] - distances[clock][base]).sum::<i64>();
-    let middle: Vec<i64> = (0..own).map(|part| sum(part).div_euclid(2 * (own as i64 + 1))).collect();
-    // The latest possible offsets. All parts are shifted alike, as far as none passes its own.
-    let latest = &distances[own];
-    let shift = (0..own).map(|part| latest[part] - middle[part]).min().unwrap_or(0);
-    // The maximum of two solutions satisfies the bounds too.
-    let offsets: Vec<i64> =
-        (0..own).map(|part| (middle[part] + shift).max(latest[part] - EARLY_MAX)).collect();
-
-    let pairs = (0..own).flat_map(|one| (0..own).map(move |other| (one, other)));
+    let parts = gathered.parts.len();
+    let pairs = (0..parts).flat_map(|one| (0..parts).map(move |other| (one, other)));
     // The most by which the true difference of two offsets can exceed the chosen one.
     let error =
         |(one, other): (usize, usize)| distances[one][other] - (offsets[other] - offsets[one]) + slack;
     // Whether each of two parts has received a message from the other.
-    let exchange = |(one, other): &(usize, usize)| bounds[*one][*other].max(bounds[*other][*one]) < UNBOUNDED;
+    let is_exchange =
+        |(one, other): &(usize, usize)| bounds[*one][*other] < UNBOUNDED && bounds[*other][*one] < UNBOUNDED;
     Clocks {
         error: pairs.clone().map(error).max().unwrap_or(0),
-        error_of_exchanges: pairs.filter(exchange).map(error).max(),
+        error_of_exchanges: pairs.filter(is_exchange).map(error).max(),
         offsets,
     }
+}
+
+/// The bounds that single messages and responses give. `bounds[a][b]` is the most by which the
+/// offset of clock `b` exceeds that of clock `a`. The clocks are those of the parts, and last that
+/// of this process, whose offset is 0.
+fn direct_bounds(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Vec<Vec<i64>> {
+    let process = gathered.parts.len();
+    let clocks = process + 1;
+    let mut bounds = vec![vec![UNBOUNDED; clocks]; clocks];
+    for (number, part) in gathered.parts.iter().enumerate() {
+        bounds[process][number] = part.began_by;
+        bounds[number][process] = -part.began_after;
+    }
+    for Flight { from, left, to, arrived } in flights {
+        // The bound follows from `offset[from] + left <= offset[to] + arrived`.
+        bounds[to][from] = bounds[to][from].min(arrived - left);
+    }
+    bounds
+}
+
+/// An offset for each part. `distances` has the tightest bounds, in the form of `direct_bounds`.
+fn choose_offsets(distances: &[Vec<i64>]) -> Vec<i64> {
+    let clocks = distances.len();
+    let parts = clocks - 1;
+
+    // With any clock as the base, the distances from it are a solution, and so are the negated
+    // distances to it. `middle` is the mean of all these, which fixes only the differences.
+    let sum_of_solutions =
+        |clock: usize| (0..clocks).map(|base| distances[base][clock] - distances[clock][base]).sum::<i64>();
+    let solutions = 2 * clocks as i64;
+    let middle: Vec<i64> = (0..parts).map(|part| sum_of_solutions(part).div_euclid(solutions)).collect();
+
+    // The distances from this process are the latest possible offsets. All parts are shifted alike,
+    // until one of them is at its latest offset and none is beyond it.
+    let latest = &distances[clocks - 1];
+    let shift = (0..parts).map(|part| latest[part] - middle[part]).min().unwrap_or(0);
+
+    // The maximum of two solutions satisfies the bounds too.
+    (0..parts).map(|part| (middle[part] + shift).max(latest[part] - EARLY_MAX)).collect()
 }
 
 /// The tightest bound for each pair of clocks, after `slack` is added to every bound. `None` if the

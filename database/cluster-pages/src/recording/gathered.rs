@@ -5,6 +5,10 @@
 //!
 //! Times are nanoseconds. Those of records are on the clock of their part, which starts at 0; all
 //! others are on the clock of this process, since the recording began.
+//!
+//! The start of a part's clock is known only within bounds. If the call is made at 100, and a
+//! response with the part's time 5 arrives at 130, that clock has started between 100 and 125.
+//! Later responses can lower the upper bound.
 
 use synod_api::inspect::record_response::End;
 use synod_api::inspect::{Record, RecordResponse};
@@ -123,12 +127,14 @@ impl Gathered {
     }
 
     /// Whether further records would change nothing. The trace ends at the earliest regular end of
-    /// a part, so it is complete once all other parts have ended or reached that time.
+    /// a part, so it is complete once all other parts have ended or reached that time. An end is
+    /// regular unless the call has broken off.
     pub fn is_complete(&self) -> bool {
-        let has_ended = |part: &&Part| matches!(part.end, Some(PartEnd::Time | PartEnd::Full));
+        let has_regular_end = |part: &&Part| matches!(part.end, Some(PartEnd::Time | PartEnd::Full));
         // The clocks are not aligned yet. So this takes the latest possible time for the end, and
         // the earliest possible one for the progress of each part.
-        let end = self.parts.iter().filter(has_ended).map(|part| part.began_by + part.known_until).min();
+        let end =
+            self.parts.iter().filter(has_regular_end).map(|part| part.began_by + part.known_until).min();
         let reaches = |part: &Part, end| part.end.is_some() || part.began_after + part.known_until >= end;
         self.is_final || end.is_some_and(|end| self.parts.iter().all(|part| reaches(part, end)))
     }

@@ -4,6 +4,10 @@
 //! has the records of one call. `trace.rs` merges the lanes. Members and parts are given by their
 //! positions in [`Gathered`], peers by their ids, and requests by their positions in the list that
 //! [`Aligned::lane`] fills. Times are nanoseconds.
+//!
+//! A call for records is *open* while it runs, and *lost* if it has broken off. A lost part may
+//! mean that its member has crashed, and the member's next part then that it has restarted. A
+//! record's time is on its part's clock: adding `clocks.offsets[part]` puts it on the common line.
 
 use std::collections::HashMap;
 
@@ -121,6 +125,7 @@ impl<'a> Aligned<'a> {
         // A link that fails after the member's next part has begun says nothing about this part.
         let next = (number + 1..parts.len()).find(|next| parts[*next].member == parts[number].member);
         let noticed = noticed.filter(|time| next.is_none_or(|next| *time < self.clocks.offsets[next]));
+        // Whether a part of another member was recording, and so would have noticed a crash.
         let is_witness =
             |other: usize| parts[other].member != parts[number].member && self.covers(other, lost);
         match noticed {
@@ -165,38 +170,28 @@ impl<'a> Aligned<'a> {
         let mut open = HashMap::new();
         // The position in the lane of a step that took a result of the replica (the input `done`),
         // as long as only answers have followed it. These answers are drawn as its effects.
-        let mut applied = None;
+        let mut answering_step = None;
         for record in &self.gathered.parts[part].records {
             let time = self.clocks.offsets[part] + nanos(record.time);
             match &record.event {
                 _ if time > self.horizon => break,
                 Some(Event::Step(step)) => {
                     let input = step.input.as_ref();
-                    let request = match (lane.last(), input) {
-                        (Some((_, Entry::Request(last))), Some(input))
-                            if is_command_of(input, requests[*last].call) =>
-                        {
-                            Some(*last)
-                        }
-                        _ => None,
-                    };
                     // The step takes the place of its request.
-                    if request.is_some() {
-                        lane.pop();
-                    }
-                    applied = input.is_some_and(|input| input.kind == "done").then_some(lane.len());
+                    let request = input.and_then(|input| pop_request_of(input, lane, requests));
+                    answering_step = input.is_some_and(|input| input.kind == "done").then_some(lane.len());
                     lane.push((time, Entry::Step { part, step, request, answers: Vec::new() }));
                 }
                 Some(Event::Request(call)) => {
                     open.insert(call.id, requests.len());
                     lane.push((time, Entry::Request(requests.len())));
                     requests.push(Request { member, time, call, answer: None });
-                    applied = None;
+                    answering_step = None;
                 }
                 Some(Event::Answer(call)) => {
                     let Some(request) = open.remove(&call.id) else { continue };
                     requests[request].answer = Some((time, call));
-                    let sender = if call.kind == "abandoned" { None } else { applied };
+                    let sender = if call.kind == "abandoned" { None } else { answering_step };
                     if let Some((_, Entry::Step { answers, .. })) = sender.map(|step| &mut lane[step]) {
                         answers.push(request);
                     }
@@ -221,12 +216,6 @@ impl<'a> Aligned<'a> {
                 .map_or((self.horizon, Fate::InFlight), |crash| (crash, Fate::Dropped("never left")));
         };
 
-        let receiver = self.gathered.position(message.send.peer);
-        let parts = receiver.into_iter().flat_map(|member| self.gathered.parts_of(member));
-        // The receiver's last part that had begun when the message left.
-        let part = parts.map(|(part, _)| part).filter(|part| self.clocks.offsets[*part] <= left).last();
-        let receiver_crash = part.and_then(|part| self.crashes[part]);
-        let link_down = || self.link_change(message.send.peer, false, left, |part| part == message.part);
         match outcome {
             // It leaves or arrives only after the end of the trace.
             _ if left > self.horizon || message.arrival.is_some() => (self.horizon, Fate::InFlight),
@@ -234,19 +223,31 @@ impl<'a> Aligned<'a> {
             Outcome::Overflow | Outcome::Replaced => (left, Fate::Dropped("overflow")),
             // A later frame of its connection was received.
             Outcome::Sent if self.messages.has_arrived(message) => (left, Fate::Delivered),
-            // `ended` is the time at which the sender lost the link, or else crashed.
-            Outcome::Sent => match (receiver_crash, link_down().or(sender_crash)) {
-                (Some(crash), Some(ended)) if crash <= ended => {
-                    (crash.max(left), Fate::Dropped("receiver down"))
-                }
-                // The receiver did not record, so the fate is unknown.
-                _ if !part.is_some_and(|part| self.covers(part, left)) => (left, Fate::InFlight),
-                // The receiver has recorded up to the end of the link, and got no such message.
-                (_, Some(ended)) if part.is_some_and(|part| ended <= self.known_until(part)) => {
-                    (ended, Fate::Dropped("link down"))
-                }
-                _ => (self.horizon, Fate::InFlight),
-            },
+            Outcome::Sent => self.fate_on_link(message, left, sender_crash),
+        }
+    }
+
+    /// The fate of a message that was sent at the time `left`, and is not known to have arrived.
+    fn fate_on_link(&self, message: &Message<'_>, left: i64, sender_crash: Option<i64>) -> (i64, Fate) {
+        let receiver = self.gathered.position(message.send.peer);
+        let parts = receiver.into_iter().flat_map(|member| self.gathered.parts_of(member));
+        // The receiver's last part that had begun when the message left.
+        let receiver_part =
+            parts.map(|(part, _)| part).filter(|part| self.clocks.offsets[*part] <= left).last();
+        let receiver_crash = receiver_part.and_then(|part| self.crashes[part]);
+        let link_down = self.link_change(message.send.peer, false, left, |part| part == message.part);
+        // The time at which the sender lost the link, or else crashed.
+        let link_end = link_down.or(sender_crash);
+
+        match (receiver_crash, link_end) {
+            (Some(crash), Some(end)) if crash <= end => (crash.max(left), Fate::Dropped("receiver down")),
+            // The receiver did not record, so the fate is unknown.
+            _ if !receiver_part.is_some_and(|part| self.covers(part, left)) => (left, Fate::InFlight),
+            // The receiver has recorded up to the end of the link, and got no such message.
+            (_, Some(end)) if receiver_part.is_some_and(|part| end <= self.known_until(part)) => {
+                (end, Fate::Dropped("link down"))
+            }
+            _ => (self.horizon, Fate::InFlight),
         }
     }
 
@@ -254,6 +255,17 @@ impl<'a> Aligned<'a> {
     pub fn has_crash(&self) -> bool {
         self.crashes.iter().flatten().any(|crash| *crash <= self.horizon)
     }
+}
+
+/// Removes the last entry of a lane if it is the request for which `input` is the command, and
+/// returns that request.
+fn pop_request_of(input: &Item, lane: &mut Vec<(i64, Entry<'_>)>, requests: &[Request<'_>]) -> Option<usize> {
+    let Some(&(_, Entry::Request(request))) = lane.last() else { return None };
+    if !is_command_of(input, requests[request].call) {
+        return None;
+    }
+    lane.pop();
+    Some(request)
 }
 
 /// Whether the input of a step is the command for a client's call.

@@ -1,9 +1,15 @@
-//! Merges the events of all members into one trace. `docs/build/trace.md` describes the lines, and
-//! the short names of their fields.
+//! Merges the events of all members into one trace, whose lines `docs/build/trace.md` describes.
+//! The short names of their fields are `e` for the number of a step, `t` for a time, `n` for a
+//! node, `m` for the id of a message, `k` for a kind, `b` for a text, and `w` for the kind of an
+//! event that is no step.
 //!
 //! The events of a member are its *lane*. They are written in the order of their times, but a
 //! receive always waits for its send. So the order is causal even where the clocks are wrong. Each
 //! step gets a time at least one nanosecond after the one before it.
+//!
+//! A *part* is the records of one call to a member, so a member that restarts has several. A
+//! message is *sent* by a step, has *left* when its member hands it to the network, and ends with
+//! its *fate*: it is delivered, dropped, or still in flight.
 //!
 //! The nodes of the trace are the members, numbered from 1, and one more node for all clients. The
 //! clients' own clocks are unknown, so their messages seem to take no time.
@@ -57,6 +63,7 @@ pub fn write(gathered: &Gathered) -> String {
         // The earliest event that does not wait is next. A receive goes before its send only if
         // every lane waits, which happens when that send is beyond the end of the trace.
         let next = heads.min_by_key(|(_, (time, entry))| (writer.waits(entry), *time));
+        // The notes before that event are written first. After the last event, these are all.
         let until = next.map_or(i64::MAX, |(_, (time, _))| *time);
         while let Some((time, note)) = notes.next_if(|(time, _)| *time < until) {
             writer.world(time, "note", None, &note);
@@ -178,13 +185,7 @@ impl<'a> Writer<'a> {
         let message = step.input.as_ref().and_then(|input| aligned.messages.received(input));
         let left = message.and_then(|message| aligned.left(&aligned.messages.all[message]));
         // The send of the message or the request that this step receives, if that is in the trace.
-        let mut cause = None;
-        if let Some(message) = message
-            && let Some(sent) = &mut self.sent[message]
-        {
-            sent.has_fate = true;
-            cause = Some(*sent);
-        }
+        let mut cause = message.and_then(|message| self.mark_received(message));
         let input = match (request, &step.input) {
             (Some(request), _) => {
                 let (input, sent) = self.request(request);
@@ -203,17 +204,31 @@ impl<'a> Writer<'a> {
         effects.extend(answers.iter().map(|request| self.send_answer(*request, time)));
 
         let before = std::mem::replace(&mut self.states[member], step.state.as_ref());
-        let is_routine = step.input.as_ref().is_some_and(|input| self.is_routine(input))
-            && step.effects.iter().all(|effect| self.is_routine(effect));
-        let weight = match before.zip(step.state.as_ref()) {
-            Some((before, after)) if before.role != after.role => "role",
-            _ if is_routine && request.is_none() && answers.is_empty() => "routine",
-            _ => "plain",
-        };
+        let serves_client = request.is_some() || !answers.is_empty();
+        let weight = self.weight_of(step, before, serves_client);
         let state = step.state.as_ref().map(|after| self.changes(before, after)).unwrap_or_default();
         self.step(member + 1, time, Line { input, effects, state, weight });
         if let Some(cause) = cause {
             self.delivered(cause, left);
+        }
+    }
+
+    /// Notes that a step has received the message at this position. Returns its send, if that is
+    /// written.
+    fn mark_received(&mut self, message: usize) -> Option<Sent> {
+        let sent = self.sent[message].as_mut()?;
+        sent.has_fate = true;
+        Some(*sent)
+    }
+
+    /// The value of `Line::weight` for a recorded step of a member that had the state `before`.
+    fn weight_of(&self, step: &Step, before: Option<&State>, serves_client: bool) -> &'static str {
+        let is_routine = step.input.as_ref().is_some_and(|input| self.is_routine(input))
+            && step.effects.iter().all(|effect| self.is_routine(effect));
+        match before.zip(step.state.as_ref()) {
+            Some((before, after)) if before.role != after.role => "role",
+            _ if is_routine && !serves_client => "routine",
+            _ => "plain",
         }
     }
 

@@ -5,7 +5,8 @@
 //! Words that are no known flag keep their order, so that clap reports the errors.
 //!
 //! A [`Line`] sorts the words into commands, flags and the rest. It then writes them in that order,
-//! with each flag as one word: `--name` or `--name=value`.
+//! with each flag as one word: `--name` or `--name=value`. For example, `-w json member list`
+//! becomes `member list --write-out=json`.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
@@ -93,14 +94,14 @@ impl<'c> Line<'c> {
 
     /// Removes and returns the arguments that the command has no place for.
     pub fn take_surplus(&mut self) -> Vec<OsString> {
-        let end = self.rest.iter().position(|word| word == END_OF_FLAGS);
+        let end_of_flags = self.rest.iter().position(|word| word == END_OF_FLAGS);
         // An unknown flag may have a value that looks like an argument, so clap gets all words.
-        if self.rest[..end.unwrap_or(self.rest.len())].iter().any(|word| is_flag(word)) {
+        if self.rest[..end_of_flags.unwrap_or(self.rest.len())].iter().any(|word| is_flag(word)) {
             return Vec::new();
         }
         let positions = self.command().get_positionals().count();
         // The word `--` takes no position.
-        let has_end_among_kept = end.is_some_and(|end| end <= positions);
+        let has_end_among_kept = end_of_flags.is_some_and(|end| end <= positions);
         let kept = if has_end_among_kept { positions + 1 } else { positions };
         self.rest.split_off(kept.min(self.rest.len()))
     }
@@ -125,17 +126,8 @@ impl<'c> Line<'c> {
             && let Some(word) = words.next()
         {
             if is_flag(&word) {
-                // Whether the next word is this flag's value, and so cannot name a command.
-                let has_value = match self.flag(&word) {
-                    Some((argument, value)) => value.is_none() && needs_value(argument),
-                    // The flag may belong to a command further on, so its kind is not known yet.
-                    None => {
-                        let is_value = |next: &OsString| {
-                            !is_flag(next) && self.command().find_subcommand(next).is_none()
-                        };
-                        !word.as_bytes().contains(&b'=') && words.peek().is_some_and(is_value)
-                    }
-                };
+                // A flag's value cannot name a command.
+                let has_value = self.is_followed_by_value(&word, words.peek());
                 others.push(word);
                 if has_value && let Some(value) = words.next() {
                     others.push(value);
@@ -158,6 +150,16 @@ impl<'c> Line<'c> {
         }
         others.extend(words);
         others
+    }
+
+    /// Whether `next` is the value of `flag`, while the commands are still being read.
+    fn is_followed_by_value(&self, flag: &OsStr, next: Option<&OsString>) -> bool {
+        if let Some((argument, value)) = self.flag(flag) {
+            return value.is_none() && needs_value(argument);
+        }
+        // The flag may belong to a command further on, so its kind is not known yet.
+        let may_be_value = |next: &OsString| !is_flag(next) && self.command().find_subcommand(next).is_none();
+        !flag.as_bytes().contains(&b'=') && next.is_some_and(may_be_value)
     }
 
     /// The command with this name, or the only one whose name begins with it.
@@ -188,14 +190,13 @@ impl<'c> Line<'c> {
     fn take_flags(&mut self, words: Vec<OsString>, rules: Rules<'_>) {
         // The position of the argument that names the program which `lock` runs; `None` for a
         // command without such an argument. The words after that name are *foreign*.
-        let foreign = self.command().get_positionals().position(|argument| {
+        let program_position = self.command().get_positionals().position(|argument| {
             argument.is_trailing_var_arg_set() && !argument.is_allow_hyphen_values_set()
         });
-        // The number of positional arguments so far.
-        let mut arguments = 0;
+        let mut positionals_seen = 0;
         let mut words = words.into_iter();
         while let Some(word) = words.next() {
-            let is_foreign = foreign.is_some_and(|index| arguments > index);
+            let is_foreign = program_position.is_some_and(|position| positionals_seen > position);
             // cobra removes a `--` among the foreign words, but clap would pass it on to the
             // program. So it is moved before all arguments, where clap removes it too.
             if word == END_OF_FLAGS && is_foreign && rules.finds_flags_everywhere {
@@ -214,7 +215,7 @@ impl<'c> Line<'c> {
                 Some((argument, value)) => self.set(argument, value),
                 None => {
                     if !is_flag(&word) {
-                        arguments += 1;
+                        positionals_seen += 1;
                     }
                     self.rest.push(word);
                 }
@@ -250,11 +251,12 @@ impl<'c> Line<'c> {
                 let argument = known.find(|argument| argument.get_short() == Some(char::from(*letter)))?;
                 // A command that takes a member's flags also takes `-data-dir`, which must not be
                 // read as `-d ata-dir`.
-                let has_words = self.command().get_positionals().any(Arg::is_allow_hyphen_values_set);
+                let takes_member_flags =
+                    self.command().get_positionals().any(Arg::is_allow_hyphen_values_set);
                 match after {
                     [] => (argument, None),
                     [b'=', value @ ..] => (argument, Some(value)),
-                    value if needs_value(argument) && !has_words => (argument, Some(value)),
+                    value if needs_value(argument) && !takes_member_flags => (argument, Some(value)),
                     _ => return None,
                 }
             }

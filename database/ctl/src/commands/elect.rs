@@ -99,38 +99,53 @@ async fn observe(context: &Context, client: &Client, name: &str) -> Result<Exit,
     let request = LeaderRequest { name: name.to_owned().into() };
     let mut endpoint = 0;
     // The revision of the last leader that was printed.
-    let mut shown = 0;
+    let mut shown_revision = 0;
     loop {
         let (connected, channel) = client.connect(endpoint).await?;
-        match show_leaders(context, channel, request.clone(), &mut shown).await {
-            Err(status) if is_lost_connection(&status) => endpoint = connected + 1,
-            Err(status) => return Err(failure_of(&status)),
-            Ok(failure) => return Err(failure),
+        match show_leaders(context, channel, request.clone(), &mut shown_revision).await {
+            Ok(()) => return Err(Failure::refused("elect: observer lost")),
+            Err(Interruption::LostConnection) => endpoint = connected + 1,
+            Err(Interruption::Failed(failure)) => return Err(failure),
         }
         tokio::time::sleep(PAUSE).await;
     }
 }
 
-/// Prints the leaders of one connection that are newer than the revision `shown`. It never
-/// succeeds: `Ok` has a failure that ends the command, and `Err` the error of the call, after which
-/// another endpoint may help.
+/// Why the leaders of one connection are not printed any more.
+enum Interruption {
+    /// The observation resumes at the next endpoint.
+    LostConnection,
+    /// The command ends with this failure.
+    Failed(Failure),
+}
+
+impl From<tonic::Status> for Interruption {
+    fn from(status: tonic::Status) -> Self {
+        if is_lost_connection(&status) {
+            Interruption::LostConnection
+        } else {
+            Interruption::Failed(failure_of(&status))
+        }
+    }
+}
+
+/// Prints the leaders of one connection that are newer than `shown_revision`, until the server ends
+/// the stream or sends a message without a leader.
 async fn show_leaders(
     context: &Context,
     channel: Channel,
     request: LeaderRequest,
-    shown: &mut i64,
-) -> Result<Failure, tonic::Status> {
+    shown_revision: &mut i64,
+) -> Result<(), Interruption> {
     let mut stub = ElectionClient::new(channel);
     let mut leaders = stub.observe(request).await?.into_inner();
     while let Some(LeaderResponse { header, kv: Some(kv) }) = leaders.message().await? {
         // Another endpoint begins with the present leader again.
-        if kv.mod_revision > *shown {
-            *shown = kv.mod_revision;
+        if kv.mod_revision > *shown_revision {
+            *shown_revision = kv.mod_revision;
             let leader = RangeResponse { header, kvs: vec![kv], ..RangeResponse::default() };
-            if let Err(failure) = context.printer().print(&leader) {
-                return Ok(failure);
-            }
+            context.printer().print(&leader).map_err(Interruption::Failed)?;
         }
     }
-    Ok(Failure::refused("elect: observer lost"))
+    Ok(())
 }

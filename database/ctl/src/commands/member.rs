@@ -15,8 +15,8 @@ use super::scrub::after_scrub;
 use super::stopping::{Roll, Verdict};
 use super::{Context, block_on, shard};
 use crate::cli::example;
-use crate::format::Format;
 use crate::format::cluster::MembersChanged;
+use crate::format::{Format, Printer};
 
 const LIST_EXAMPLES: &str = "\
 Examples:
@@ -123,19 +123,7 @@ pub(crate) fn parse_member(text: &str) -> Result<u64, String> {
 /// Prints the members, or changes them and prints the result.
 pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     let mut printer = context.printer();
-    if !matches!(arguments.action, Action::List { .. }) {
-        // A wrong format must be refused before the members are changed.
-        context.printer_without_table()?;
-        if printer.format == Format::Fields {
-            return Err(Failure::unsupported_format("fields"));
-        }
-    }
-    // These answers are made by this command, so they have no protobuf message.
-    let is_question =
-        matches!(arguments.action, Action::OkToStop { .. } | Action::Remove { dry_run: true, .. });
-    if is_question && printer.format == Format::Protobuf {
-        return Err(Failure::unsupported_format("protobuf"));
-    }
+    check_format(context, printer.format, &arguments.action)?;
 
     let client = context.client()?;
     // Sends a change of the members and returns its answer. The change is repeated while the only
@@ -171,24 +159,10 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
             printer.print(&MembersChanged::of(id, "removed from", answer.header, answer.members))?;
         }
         Action::OkToStop { members, json } => {
-            let options = context.client_options()?;
-            // The roll has the condition of every member, and needs no user.
-            let roll = block_on(Roll::call(&options))?;
-            // The roll lacks the zones, so `--zone` needs a full survey of the shards. That needs
-            // root if there are users.
-            let ids = if members.has_zone() {
-                let survey = block_on(Survey::take(&options, Freshness::Any))?;
-                members.find(&survey)?
-            } else {
-                members.find(&roll.survey)?
-            };
-            let verdict = Verdict::on_stop(&roll, &ids);
             if json {
                 printer.format = Format::Json;
             }
-            // The exit code must say no even if the reader of the output has gone.
-            let printed = printer.print(&verdict);
-            return if verdict.is_yes() { printed.map(|()| Exit::Fine) } else { Ok(Exit::Bad) };
+            return ok_to_stop(context, &mut printer, &members);
         }
         Action::Update { id, peer_urls } => {
             let request = MemberUpdateRequest { id, peer_ur_ls: peer_urls };
@@ -201,6 +175,45 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
         }
     }
     Ok(Exit::Fine)
+}
+
+/// Refuses a format in which the answer cannot be printed, before any member is changed.
+fn check_format(context: &Context, format: Format, action: &Action) -> Result<(), Failure> {
+    if !matches!(action, Action::List { .. }) {
+        context.printer_without_table()?;
+        if format == Format::Fields {
+            return Err(Failure::unsupported_format("fields"));
+        }
+    }
+    // These answers are made by this command, so they have no protobuf message.
+    let is_question = matches!(action, Action::OkToStop { .. } | Action::Remove { dry_run: true, .. });
+    if is_question && format == Format::Protobuf {
+        return Err(Failure::unsupported_format("protobuf"));
+    }
+    Ok(())
+}
+
+/// Prints whether the cluster can do without these members. The exit code says so too.
+fn ok_to_stop(
+    context: &Context,
+    printer: &mut Printer<'_>,
+    members: &shard::Members,
+) -> Result<Exit, Failure> {
+    let options = context.client_options()?;
+    // A roll call gets the condition of every member, and needs no user.
+    let roll = block_on(Roll::call(&options))?;
+    // The roll lacks the zones, so `--zone` needs a full survey of the shards. That needs root if
+    // there are users.
+    let ids = if members.has_zone() {
+        let survey = block_on(Survey::take(&options, Freshness::Any))?;
+        members.find(&survey)?
+    } else {
+        members.find(&roll.survey)?
+    };
+    let verdict = Verdict::on_stop(&roll, &ids);
+    // The exit code must say no even if the reader of the output has gone.
+    let printed = printer.print(&verdict);
+    if verdict.is_yes() { printed.map(|()| Exit::Fine) } else { Ok(Exit::Bad) }
 }
 
 /// Moves a member's shards to the others, and then removes it.

@@ -101,34 +101,43 @@ pub async fn examine(
 ) -> Result<Option<Download>, Failure> {
     let options = context.client_options()?;
     let client = context.client()?;
-    let (name, member) = choose_member(&client).await?;
-    let mut checks = Checks { options: &options, name, member, skips_hash, report };
-    let failure = match checks.with_rights(path, free_bytes).await {
+    let (endpoint, member) = choose_member(&client).await?;
+    let mut checks = Checks { options: &options, endpoint, member, skips_hash, report };
+    let message = match checks.run(path, free_bytes).await {
         Err(failure) => failure.message.unwrap_or_default(),
         download => return download,
     };
-    if ["permission denied", "user name is empty"].iter().any(|text| failure.contains(text)) {
-        let text = format!("{failure}\nUse --user or --cert with a user who has the role root");
+    if ["permission denied", "user name is empty"].iter().any(|text| message.contains(text)) {
+        let text = format!("{message}\nUse --user or --cert with a user who has the role root");
         report.add(Verdict::Obstacle, "rights", text);
     } else {
-        report.add(Verdict::Unknown, "etcd", failure);
+        report.add(Verdict::Unknown, "etcd", message);
     }
     Ok(None)
 }
 
-/// The endpoint to ask for the hash and the snapshot, with its name. A member applies nothing while
-/// it hashes, so a follower is best. A learner refuses most calls.
+/// What speaks against asking a member, the gravest first. The member with the least value is
+/// asked.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Drawbacks {
+    is_learner: bool,
+    has_no_leader: bool,
+    is_leader: bool,
+}
+
+/// The endpoint to ask for the hash and the snapshot, with a client of it. A member applies nothing
+/// while it hashes, so a follower is best. A learner refuses most calls.
 async fn choose_member(client: &Client) -> Result<(String, Client), Failure> {
     let statuses = ask_all(client, async |one| one.status().await).await;
-    let flaws = statuses.iter().enumerate().filter_map(|(index, (_, status))| {
+    let candidates = statuses.iter().enumerate().filter_map(|(index, (_, status))| {
         let status = status.as_ref().ok()?;
         let is_leader = status.leader == status.header?.member_id;
         let has_no_leader = status.leader == 0;
-        Some((index, [status.is_learner, has_no_leader, is_leader]))
+        Some((index, Drawbacks { is_learner: status.is_learner, has_no_leader, is_leader }))
     });
-    // Arrays are compared from the left, and `false` sorts first, so the first flaw is the worst.
-    let index = match flaws.min_by_key(|(_, flaws)| *flaws) {
+    let index = match candidates.min_by_key(|(_, drawbacks)| *drawbacks) {
         Some((index, _)) => index,
+        // No member has given its status, so any endpoint that connects is taken.
         None => {
             let (index, _) = client.connect(0).await?;
             index
@@ -137,10 +146,12 @@ async fn choose_member(client: &Client) -> Result<(String, Client), Failure> {
     Ok(client.each().nth(index).expect("it is the number of an endpoint"))
 }
 
+/// The checks of one cluster, which all add their results to `report`.
 struct Checks<'a> {
     options: &'a Options,
     /// The endpoint of `member`.
-    name: String,
+    endpoint: String,
+    /// A client of the member that `choose_member` has chosen.
     member: Client,
     skips_hash: bool,
     report: &'a mut Report,
@@ -149,11 +160,12 @@ struct Checks<'a> {
 impl Checks<'_> {
     /// Makes all checks, and saves the snapshot. It fails if the client lacks the rights for a
     /// call. `None` if the disk has no room.
-    async fn with_rights(&mut self, path: &Path, free_bytes: u64) -> Result<Option<Download>, Failure> {
+    async fn run(&mut self, path: &Path, free_bytes: u64) -> Result<Option<Download>, Failure> {
         let status = self.member.status().await?;
-        self.members(status.header.unwrap_or_default().member_id).await?;
-        self.alarms().await?;
-        if !self.has_room(status.db_size.unsigned_abs(), free_bytes) {
+        self.check_members(status.header.unwrap_or_default().member_id).await?;
+        self.check_alarms().await?;
+        let has_room = self.check_room(status.db_size.unsigned_abs(), free_bytes);
+        if !has_room {
             return Ok(None);
         }
 
@@ -170,11 +182,11 @@ impl Checks<'_> {
 
     /// Checks each member's version, and its use of the v2 API. `own_id` is the chosen member,
     /// which is asked at the given endpoint instead of its advertised URLs.
-    async fn members(&mut self, own_id: u64) -> Result<(), Failure> {
+    async fn check_members(&mut self, own_id: u64) -> Result<(), Failure> {
         let list = self.member.members(false).await?;
         for member in list.members {
             let urls =
-                if member.id == own_id { std::slice::from_ref(&self.name) } else { &member.client_ur_ls };
+                if member.id == own_id { std::slice::from_ref(&self.endpoint) } else { &member.client_ur_ls };
             let status = async { Client::with_endpoints(self.options, urls)?.status().await }.await;
             let (verdict, text) = match status {
                 // Several members may advertise localhost, or one load balancer.
@@ -196,7 +208,7 @@ impl Checks<'_> {
         Ok(())
     }
 
-    async fn alarms(&mut self) -> Result<(), Failure> {
+    async fn check_alarms(&mut self) -> Result<(), Failure> {
         let alarms = call!(self.member, Allowed, maintenance.alarm(AlarmRequest::default())).await?.alarms;
         if alarms.is_empty() {
             self.report.add(Verdict::Passed, "alarms", "no alarm is raised");
@@ -215,8 +227,8 @@ impl Checks<'_> {
         Ok(())
     }
 
-    /// Whether the disk has room for the rehearsal. It adds the result to the report.
-    fn has_room(&mut self, etcd_bytes: u64, free_bytes: u64) -> bool {
+    /// Reports whether the disk has room for the rehearsal, and returns that too.
+    fn check_room(&mut self, etcd_bytes: u64, free_bytes: u64) -> bool {
         let needed = etcd_bytes.saturating_mul(ROOM_FACTOR).saturating_add(ROOM_BYTES);
         let text =
             format!("{} are free, and up to {} are needed", words::size(free_bytes), words::size(needed));
@@ -233,7 +245,7 @@ impl Checks<'_> {
         if self.skips_hash {
             return Err("--skip-hash was given".to_owned());
         }
-        let versions = self.get(&self.name, "/version").await;
+        let versions = self.get(&self.endpoint, "/version").await;
         if versions.is_ok_and(|(_, versions)| versions["synod"].is_string()) {
             return Err("this server is Synod, which has a hash of its own".to_owned());
         }

@@ -93,30 +93,15 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
         context.require_simple_format()?;
     }
     let client = context.client()?;
-    let order = |phase: &str, force, ignore_clients| {
-        give(&client, OrderRequest { phase: phase.to_owned(), force, ignore_clients })
-    };
     let response = match *command {
         Command::Status { skip_clients } => state(&client, !skip_clients).await,
         Command::Switch { ignore_clients, force, dry_run } => {
-            order(if dry_run { REHEARSAL } else { "leading" }, force, ignore_clients).await
+            let phase = if dry_run { REHEARSAL } else { "leading" };
+            give(&client, OrderRequest { phase: phase.to_owned(), force, ignore_clients }).await
         }
-        Command::Back { force: false } => order("following", false, false).await,
-        Command::Back { force: true } => match state(&client, false).await {
-            Err(failure) if is_etcd(&failure) => return lift_fences(context, &client).await,
-            Err(failure) => Err(failure),
-            Ok(response) => {
-                let state = parse(&response.json)?;
-                // Only a primary is in these phases: while it is fenced, and after it has been.
-                if !matches!(state["phase"].as_str(), Some("fenced" | "primary")) {
-                    return Err(Failure::usage(
-                        "this cluster follows another one. Stop all its members, and give the --endpoints of that one",
-                    ));
-                }
-                order("following", true, false).await
-            }
-        },
-        Command::Finish { force } => order("finished", force, false).await,
+        Command::Back { force: false } => give(&client, order_for("following")).await,
+        Command::Back { force: true } => return force_back(context, command, &client).await,
+        Command::Finish { force } => give(&client, OrderRequest { force, ..order_for("finished") }).await,
         Command::Fence { yes, dry_run } => {
             name_cluster(&client).await?;
             if dry_run {
@@ -125,18 +110,51 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
             if !yes {
                 confirm()?;
             }
-            match order(FENCE, false, false).await {
-                Err(failure) if is_etcd(&failure) => return fence_etcd(context, &client).await,
-                Err(failure) if UNKNOWN_ORDER.iter().any(|words| says(&failure, words)) => {
-                    return Err(Failure::refused(
-                        "a fence by hand needs Synod 0.1.5; stop that cluster instead",
-                    ));
-                }
-                response => response,
-            }
+            return fence_by_hand(context, command, &client).await;
         }
     };
+    report(context, command, response)
+}
 
+/// The order for a phase, without any option.
+fn order_for(phase: &str) -> OrderRequest {
+    OrderRequest { phase: phase.to_owned(), force: false, ignore_clients: false }
+}
+
+/// Runs `back --force`, which lifts the fence of an etcd or a primary.
+async fn force_back(context: &Context, command: &Command, client: &Client) -> Result<Exit, Failure> {
+    let present = match state(client, false).await {
+        Ok(response) => parse(&response.json)?,
+        Err(failure) if is_etcd(&failure) => return lift_fences(context, client).await,
+        Err(failure) => return Err(failure),
+    };
+    // Only a primary is in these phases: while it is fenced, and after it has been.
+    if !matches!(present["phase"].as_str(), Some("fenced" | "primary")) {
+        return Err(Failure::usage(
+            "this cluster follows another one. Stop all its members, and give the --endpoints of that one",
+        ));
+    }
+    let response = give(client, OrderRequest { force: true, ..order_for("following") }).await;
+    report(context, command, response)
+}
+
+/// Fences a primary by an order, or etcd by its alarm.
+async fn fence_by_hand(context: &Context, command: &Command, client: &Client) -> Result<Exit, Failure> {
+    match give(client, order_for(FENCE)).await {
+        Err(failure) if is_etcd(&failure) => fence_etcd(context, client).await,
+        Err(failure) if UNKNOWN_ORDER.iter().any(|words| says(&failure, words)) => {
+            Err(Failure::refused("a fence by hand needs Synod 0.1.5; stop that cluster instead"))
+        }
+        response => report(context, command, response),
+    }
+}
+
+/// Prints the state in a response, or returns its failure.
+fn report(
+    context: &Context,
+    command: &Command,
+    response: Result<StateResponse, Failure>,
+) -> Result<Exit, Failure> {
     match response {
         Ok(response) => print_state(context, command, &response.json),
         Err(failure) if is_etcd(&failure) => Err(Failure::usage(
@@ -265,37 +283,12 @@ async fn lift_fences(context: &Context, client: &Client) -> Result<Exit, Failure
 
 /// The rows of the status, each as a topic and a text, and whether all is well.
 fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let phase = text(&state["phase"]);
-    let is_standby = state["is_standby"] == true;
-    let (own, source) = if is_standby { ("the standby", "the primary") } else { ("Synod", "etcd") };
-    // `follower` names the cluster that repeats the other's changes; `None` if neither does.
-    let (meaning, follower) = match phase.as_str() {
-        "idle" => (
-            format!("no client is served until the copy begins, which needs {source} and all members"),
-            Some(own),
-        ),
-        "copying" | "stale" if is_standby => (format!("{source} leads, and answers all reads"), Some(own)),
-        "copying" | "stale" => ("etcd leads, and Synod passes all requests on".to_owned(), Some(own)),
-        "following" | "switching" if is_standby => {
-            (format!("{source} leads, and changes are refused here"), Some(own))
-        }
-        "following" | "switching" => ("etcd leads".to_owned(), Some(own)),
-        "finished" => (format!("{own} leads, and {source} can be stopped"), None),
-        "fenced" => (
-            "another cluster leads, and this one serves only serializable reads and watches".to_owned(),
-            None,
-        ),
-        "primary" => ("this cluster leads".to_owned(), None),
-        _ => (format!("{own} leads"), Some(source)),
-    };
-
-    let mut rows = vec![("phase", format!("{phase}: {meaning}"))];
-    // The last time up to which a standby is known to have had all changes of its primary.
-    let complete = state["complete_timestamp_seconds"].as_u64().map(|at| format_time(at * 1_000));
+    let phase = text_of(&state["phase"]);
+    let clusters = Clusters::of(state);
+    let mut rows = vec![("phase", format!("{phase}: {}", clusters.meaning_of(&phase)))];
     if let Some(revision) = state["forced_after_revision"].as_u64() {
         let since =
-            complete.as_ref().map(|time| format!(", which were made since {time},")).unwrap_or_default();
+            complete_time(state).map(|time| format!(", which were made since {time},")).unwrap_or_default();
         let text = format!(
             "changes after revision {revision}{since} may be missing\n\
              All earlier revisions are compacted, so clients fill their caches again"
@@ -303,39 +296,12 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
         rows.push(("forced", text));
     }
     let notes =
-        state["notes"].as_object().into_iter().flatten().map(|(topic, note)| (topic.as_str(), text(note)));
-    let Some(follower) = follower else {
+        state["notes"].as_object().into_iter().flatten().map(|(topic, note)| (topic.as_str(), text_of(note)));
+    let Some(follower) = clusters.follower_in(&phase) else {
         rows.extend(notes);
         return (rows, true);
     };
-
-    let lag = match state["behind"].as_u64() {
-        Some(behind) => format!("{follower} is {} behind", words::counted(behind as usize, "revision")),
-        None => format!("unknown: {}", text(&state["source_error"])),
-    };
-    rows.push(("lag", lag));
-    if follower == own
-        && let Some(time) = complete
-        && let Some(lag) = state["lag_seconds"].as_f64()
-    {
-        rows.push(("complete", format!("it had all changes up to {time} at most {lag:.2} s later")));
-    }
-    rows.push(("hashes", describe_hashes(state)));
-    if let Some(clients) = state["other_clients"].as_array() {
-        let lines = clients.iter().map(text).collect::<Vec<_>>().join("\n");
-        let clients = if lines.is_empty() { "no other client of etcd was seen".to_owned() } else { lines };
-        rows.push(("clients", clients));
-    }
-    if let Some(phase) = state["order"].as_str() {
-        rows.push(("order", format!("the leader is preparing the phase {phase}")));
-    }
-    if let Some(revision) = state["last_copy_revision"].as_u64() {
-        let text = format!(
-            "the whole copy of revision {revision} is kept\n\
-             If {source} is lost for good, `synod move switch --force` leads with it"
-        );
-        rows.push(("last copy", text));
-    }
+    add_progress(&mut rows, state, &clusters, follower);
 
     // Every row from here on reports a problem.
     let before_problems = rows.len();
@@ -343,10 +309,99 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
     if state["is_current"] == false {
         rows.push(("member", "it has no leader, so all this may be out of date".to_owned()));
     }
+    let has_problems = rows.len() > before_problems;
     // Synod 0.1.4 does not send `is_in_step`. There it is enough that the hashes were found equal.
     let is_sound = state["is_in_step"].as_bool().unwrap_or(state["equal_revision"].is_u64());
-    let is_in_step = is_sound && rows.len() == before_problems && state["behind"].is_u64();
-    (rows, is_in_step)
+    let is_lag_known = state["behind"].is_u64();
+    (rows, is_sound && !has_problems && is_lag_known)
+}
+
+/// The two clusters of a move, as the texts call them.
+struct Clusters {
+    is_standby: bool,
+    own: &'static str,
+    source: &'static str,
+}
+
+impl Clusters {
+    fn of(state: &Value) -> Clusters {
+        let is_standby = state["is_standby"] == true;
+        let (own, source) = if is_standby { ("the standby", "the primary") } else { ("Synod", "etcd") };
+        Clusters { is_standby, own, source }
+    }
+
+    /// A phase in words.
+    fn meaning_of(&self, phase: &str) -> String {
+        let Clusters { is_standby, own, source } = *self;
+        match phase {
+            "idle" => {
+                format!("no client is served until the copy begins, which needs {source} and all members")
+            }
+            "copying" | "stale" if is_standby => format!("{source} leads, and answers all reads"),
+            "copying" | "stale" => "etcd leads, and Synod passes all requests on".to_owned(),
+            "following" | "switching" if is_standby => {
+                format!("{source} leads, and changes are refused here")
+            }
+            "following" | "switching" => "etcd leads".to_owned(),
+            "finished" => format!("{own} leads, and {source} can be stopped"),
+            "fenced" => {
+                "another cluster leads, and this one serves only serializable reads and watches".to_owned()
+            }
+            "primary" => "this cluster leads".to_owned(),
+            _ => format!("{own} leads"),
+        }
+    }
+
+    /// The cluster that repeats the other's changes in a phase; `None` if neither does.
+    fn follower_in(&self, phase: &str) -> Option<&'static str> {
+        match phase {
+            "idle" | "copying" | "stale" | "following" | "switching" => Some(self.own),
+            "finished" | "fenced" | "primary" => None,
+            _ => Some(self.source),
+        }
+    }
+}
+
+/// Adds the rows that show how far the `follower` is, and what concerns the next switch.
+fn add_progress(rows: &mut Vec<(&str, String)>, state: &Value, clusters: &Clusters, follower: &str) {
+    let lag = match state["behind"].as_u64() {
+        Some(behind) => format!("{follower} is {} behind", words::counted(behind as usize, "revision")),
+        None => format!("unknown: {}", text_of(&state["source_error"])),
+    };
+    rows.push(("lag", lag));
+    if follower == clusters.own
+        && let Some(time) = complete_time(state)
+        && let Some(lag) = state["lag_seconds"].as_f64()
+    {
+        rows.push(("complete", format!("it had all changes up to {time} at most {lag:.2} s later")));
+    }
+    rows.push(("hashes", describe_hashes(state)));
+    if let Some(clients) = state["other_clients"].as_array() {
+        let lines = clients.iter().map(text_of).collect::<Vec<_>>().join("\n");
+        let clients = if lines.is_empty() { "no other client of etcd was seen".to_owned() } else { lines };
+        rows.push(("clients", clients));
+    }
+    if let Some(phase) = state["order"].as_str() {
+        rows.push(("order", format!("the leader is preparing the phase {phase}")));
+    }
+    if let Some(revision) = state["last_copy_revision"].as_u64() {
+        let source = clusters.source;
+        let text = format!(
+            "the whole copy of revision {revision} is kept\n\
+             If {source} is lost for good, `synod move switch --force` leads with it"
+        );
+        rows.push(("last copy", text));
+    }
+}
+
+/// The last time up to which a standby is known to have had all changes of its primary.
+fn complete_time(state: &Value) -> Option<String> {
+    state["complete_timestamp_seconds"].as_u64().map(|at| format_time(at * 1_000))
+}
+
+/// The string in a field of the state; empty if there is none.
+fn text_of(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
 }
 
 fn describe_hashes(state: &Value) -> String {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use synod_api::load::{SizesRequest, TrafficRequest};
+use synod_api::load::{SizesRequest, SizesResponse, TrafficRequest};
 use synod_cli_support::go_syntax::duration;
 use synod_cli_support::printable;
 use synod_cli_support::progress::show_while;
@@ -85,11 +85,11 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     block_on(async {
         let members = find_members(&options).await?;
         loop {
-            let line = || "Counting the sizes of the keys; --no-sizes leaves them out".to_owned();
+            let progress_line = || "Counting the sizes of the keys; --no-sizes leaves them out".to_owned();
             let top = if refreshes {
                 gather(&members, arguments, false).await?
             } else {
-                show_while(line, gather(&members, arguments, true)).await?
+                show_while(progress_line, gather(&members, arguments, true)).await?
             };
             let text = match format {
                 Format::Json => format!("{}\n", top.to_json(arguments.rows.into())),
@@ -190,19 +190,26 @@ async fn gather(members: &[Source], arguments: &Arguments, waits: bool) -> Resul
     }
 
     for Source { name, client, .. } in answering {
-        while !arguments.no_sizes && top.wants_sizes() {
-            match call!(client, Allowed, load.sizes(SizesRequest { prefix: prefix.clone() })).await {
-                Ok(sizes) if sizes.is_counting && waits => {
-                    tokio::time::sleep(COUNT_PAUSE).await;
-                    continue;
-                }
-                Ok(sizes) => top.add_sizes(sizes),
-                Err(error) => top.missing.push((name.clone(), error.message.unwrap_or_default())),
-            }
+        if arguments.no_sizes || !top.wants_sizes() {
             break;
+        }
+        match ask_sizes(client, prefix, waits).await {
+            Ok(sizes) => top.add_sizes(sizes),
+            Err(error) => top.missing.push((name.clone(), error.message.unwrap_or_default())),
         }
     }
     Ok(top)
+}
+
+/// Asks one member for its sizes. With `waits`, it asks again until the member has counted them.
+async fn ask_sizes(client: &Client, prefix: &Bytes, waits: bool) -> Result<SizesResponse, Failure> {
+    loop {
+        let sizes = call!(client, Allowed, load.sizes(SizesRequest { prefix: prefix.clone() })).await?;
+        if !waits || !sizes.is_counting {
+            return Ok(sizes);
+        }
+        tokio::time::sleep(COUNT_PAUSE).await;
+    }
 }
 
 fn explain(mut failure: Failure) -> Failure {

@@ -5,6 +5,10 @@
 //! And the record is a witness: a writer reports a revision before it stores it. So a cluster whose
 //! record is behind the backup has lost a part of its history, even if it has made as many
 //! revisions since.
+//!
+//! Beside its progress, a writer reports its own `WriterState` (`writers.rs`). That state travels
+//! in the form of a `Report` that fits no record: it demands the revision `NEVER_FETCHED`, and has
+//! the state as text in the field `target`. Earlier versions therefore ignore it.
 
 use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};
@@ -112,31 +116,12 @@ impl RecordChange {
         let mut records = decoded(store.meta(META_BACKUPS)?)?;
         let mut state = None;
         match self {
+            // This report only carries a writer's state, as `of_state` has packed it.
             RecordChange::Report(carrier, NEVER_FETCHED) => {
                 state = WriterState::from_text(carrier.line, carrier.writer, &carrier.target);
             }
-            RecordChange::Begin(mut new) => {
-                // The last report of the writer before may have arrived in between.
-                for old in records.iter().filter(|old| old.line == new.line) {
-                    new.fetched = new.fetched.max(old.fetched);
-                }
-                records.retain(|old| old.line != new.line && old.target != new.target);
-                if records.len() >= BACKUPS_MAX {
-                    records.retain(|old| !old.is_inherited());
-                }
-                if records.len() < BACKUPS_MAX {
-                    records.push(new);
-                }
-            }
-            RecordChange::Report(new, least) => {
-                let fits = |old: &&mut Record| {
-                    old.line == new.line && old.writer == new.writer && old.fetched >= least
-                };
-                if let Some(record) = records.iter_mut().find(fits) {
-                    // A report whose answer was lost may arrive after the next one.
-                    *record = Record { fetched: record.fetched.max(new.fetched), ..new };
-                }
-            }
+            RecordChange::Begin(new) => add_new_writer(&mut records, new),
+            RecordChange::Report(new, least) => note_progress(&mut records, new, least),
             RecordChange::Lapse(line, saved) => {
                 for record in &mut records {
                     if record.line == line && record.saved == saved {
@@ -149,6 +134,31 @@ impl RecordChange {
 
         store.set_meta(META_BACKUPS, (!records.is_empty()).then(|| records.to_bytes()));
         writers::update(store, state, |state| has_record(state, &records))
+    }
+}
+
+/// Puts the record of a new writer in place of those of its line and of its target. If there are
+/// too many records, the inherited ones make room. If that is not enough, it is not added.
+fn add_new_writer(records: &mut Vec<Record>, mut new: Record) {
+    // The last report of the writer before may have arrived in between.
+    for old in records.iter().filter(|old| old.line == new.line) {
+        new.fetched = new.fetched.max(old.fetched);
+    }
+    records.retain(|old| old.line != new.line && old.target != new.target);
+    if records.len() >= BACKUPS_MAX {
+        records.retain(|old| !old.is_inherited());
+    }
+    if records.len() < BACKUPS_MAX {
+        records.push(new);
+    }
+}
+
+/// Updates the record of the reporting writer, if it has fetched at least the revision `least`.
+fn note_progress(records: &mut [Record], new: Record, least: Revision) {
+    let fits = |old: &&mut Record| old.line == new.line && old.writer == new.writer && old.fetched >= least;
+    if let Some(record) = records.iter_mut().find(fits) {
+        // A report whose answer was lost may arrive after the next one.
+        *record = Record { fetched: record.fetched.max(new.fetched), ..new };
     }
 }
 

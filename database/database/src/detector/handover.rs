@@ -12,6 +12,9 @@
 //! - **Leadership does not go round in a circle.** A slowness that moves with the leadership, such
 //!   as that from the load, would cause endless hand-overs. So after any hand-over a slow leader
 //!   stays for a pause, which doubles with each hand-over that follows soon.
+//!
+//! A voter is *ready* if it answers and has nearly all entries, so that it can take over at once.
+//! It is *sound* if it is much better off than this stalled leader. `unit` is the election timeout.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -75,7 +78,8 @@ struct Rank {
     is_away: bool,
     /// This node's last attempt went to that member, and this node leads nevertheless.
     has_failed: bool,
-    /// Its [`Report::delay`], in multiples of the least gain.
+    /// Its [`Report::delay`], in multiples of the least gain. An unknown delay counts as the
+    /// longest.
     delay: u128,
     matched: Reverse<Index>,
     heard: Reverse<Mono>,
@@ -99,6 +103,19 @@ impl Handover {
     /// Whether this leader has found a faster member, and is waiting to see whether that lasts.
     pub fn is_comparing(&self) -> bool {
         self.outdone_since.is_some()
+    }
+
+    fn sample_commit(&mut self, now: Mono, unit: Duration, commit: Index) {
+        if now.since(self.sampled_at) >= unit / 2 {
+            self.older_commit = self.newer_commit;
+            self.newer_commit = commit;
+            self.sampled_at = now;
+        }
+    }
+
+    /// Whether this node's last attempt was less than `time` ago.
+    fn has_tried_within(&self, now: Mono, time: Duration) -> bool {
+        self.attempt.is_some_and(|attempt| now.since(attempt.at) < time)
     }
 }
 
@@ -158,6 +175,7 @@ impl Detector {
 
     /// See [`Report::delay`].
     pub(super) fn own_delay(&self, now: Mono, raft: &Raft) -> Option<Duration> {
+        // `Duration::MAX` stands for a voter that does not answer, or whose round trip is unknown.
         let round_trip = |id| match self.peers.get(&id) {
             _ if id == self.me => Duration::ZERO,
             Some(peer) if peer.answers(now, self.unit) => peer.round_trip.unwrap_or(Duration::MAX),
@@ -173,8 +191,9 @@ impl Detector {
         // A long entry stalls all members, whose drivers notice that at different times. So unless
         // this node's own disk is stalled, its fault must have lasted before any peer counts as
         // better off.
-        let is_early = |since: Mono| now.since(since) < self.own.stall();
-        if self.own.sync(now) < self.own.stall() && self.own.unfit_since.is_none_or(is_early) {
+        let is_disk_stalled = self.own.sync(now) >= self.own.stall();
+        let has_fault_lasted = self.own.unfit_since.is_some_and(|since| now.since(since) >= self.own.stall());
+        if !is_disk_stalled && !has_fault_lasted {
             return false;
         }
         match self.fresh_report(id, now) {
@@ -194,57 +213,62 @@ impl Detector {
     /// The member to hand over to now; `None` if this node does not lead, or should go on leading.
     pub(super) fn review_leadership(&mut self, now: Mono, raft: &Raft) -> Option<NodeId> {
         let unit = self.unit;
-        let handover = &mut self.handover;
-        if now.since(handover.sampled_at) >= unit / 2 {
-            handover.older_commit = handover.newer_commit;
-            handover.newer_commit = raft.commit();
-            handover.sampled_at = now;
-        }
-
+        self.handover.sample_commit(now, unit, raft.commit());
         // The time is put back below only if this review finds a faster member again.
-        let outdone_since = handover.outdone_since.take();
-        if handover.attempt.is_some_and(|attempt| now.since(attempt.at) >= unit * PAUSE_ELECTIONS) {
-            handover.attempt = None;
+        let outdone_since = self.handover.outdone_since.take();
+        if !self.handover.has_tried_within(now, unit * PAUSE_ELECTIONS) {
+            self.handover.attempt = None;
         }
-        let has_just_tried =
-            handover.attempt.is_some_and(|attempt| now.since(attempt.at) < unit * RETRY_ELECTIONS);
+        let has_just_tried = self.handover.has_tried_within(now, unit * RETRY_ELECTIONS);
         if !raft.is_established() || has_just_tried || self.flaw == Some(DetectorFlaw::NeverHandsOver) {
             return None;
         }
 
         let to = self.successor(now, raft)?;
-        let is_flawed = self.flaw == Some(DetectorFlaw::HandsOverToEquals);
-        let motive = if is_flawed && self.own.sync(now) >= unit / 4 {
-            Motive::SlowDisk(self.own.sync(now))
-        } else if !self.is_ready(to, now, raft) {
-            return None;
-        } else if self.own.is_unfit && self.is_sound(to, now, raft) {
-            Motive::Unfit
-        } else if self.sheds_clients && self.is_sound(to, now, raft) {
-            Motive::SlowDisk(self.own.sync(now))
-        } else if self.away.contains(&to) {
-            return None;
-        } else if self.away.contains(&self.me) {
-            Motive::Away
-        } else {
-            let motive = self.compare(to, now, raft)?;
+        let motive = self.find_motive(to, now, raft)?;
+        // A gain in speed must last before it counts.
+        if matches!(motive, Motive::Slower { .. }) {
             let since = outdone_since.unwrap_or(now);
             if now.since(since) < unit * COMPARED_ELECTIONS {
                 self.handover.outdone_since = Some(since);
                 return None;
             }
-            motive
-        };
+        }
 
         self.handover.attempt = Some(Attempt { to, at: now });
-        self.handover.note(now, self.unit);
+        self.handover.note(now, unit);
         self.notify(Notice::Handover { to, motive });
         Some(to)
     }
 
+    /// The most urgent motive for a hand-over to the member `to` at this moment, if there is one.
+    fn find_motive(&self, to: NodeId, now: Mono, raft: &Raft) -> Option<Motive> {
+        if self.flaw == Some(DetectorFlaw::HandsOverToEquals) && self.own.sync(now) >= self.unit / 4 {
+            return Some(Motive::SlowDisk(self.own.sync(now)));
+        }
+        if !self.is_ready(to, now, raft) {
+            return None;
+        }
+        if self.own.is_unfit && self.is_sound(to, now, raft) {
+            return Some(Motive::Unfit);
+        }
+        // A node sheds its clients while it is stalled and a majority without it is sound.
+        if self.sheds_clients && self.is_sound(to, now, raft) {
+            return Some(Motive::SlowDisk(self.own.sync(now)));
+        }
+        // Only a stall is a reason to choose a member that is away.
+        if self.away.contains(&to) {
+            return None;
+        }
+        if self.away.contains(&self.me) {
+            return Some(Motive::Away);
+        }
+        self.speed_motive(to, now, raft)
+    }
+
     /// The motive for a hand-over to the member `to`, if writes would be enough faster there at
     /// this moment, and no pause is running.
-    fn compare(&self, to: NodeId, now: Mono, raft: &Raft) -> Option<Motive> {
+    fn speed_motive(&self, to: NodeId, now: Mono, raft: &Raft) -> Option<Motive> {
         if self.handover.last.is_some_and(|pause| now.since(pause.since) < pause.length(self.unit)) {
             return None;
         }

@@ -4,6 +4,8 @@
 //! The leader has two intervals: the usual one, and a longer one *at rest*. Each heartbeat
 //! announces which of them follows. Reads cause further heartbeats in between. To make all gaps
 //! comparable, a gap is counted as the usual interval plus its excess over the announced one.
+//! With a usual interval of 100 ms and an announced one of 300 ms, a gap of 320 ms counts as
+//! 120 ms, and one of 40 ms as 100 ms.
 
 use std::time::Duration;
 
@@ -19,8 +21,8 @@ const WINDOW_GAPS: usize = 300;
 /// The window begins with so many gaps of the usual interval. With few, one late heartbeat would
 /// dominate it.
 const FIRST_GAPS: usize = 30;
-/// The accepted pause, in hundredths of the election timeout. TCP needs 200 ms and a round trip
-/// to repeat a lost packet.
+/// The *pause* by which a heartbeat may be late, in hundredths of the election timeout. TCP needs
+/// 200 ms and a round trip to repeat a lost packet.
 const PAUSE_PERCENT: u32 = 27;
 
 #[derive(Debug)]
@@ -79,7 +81,9 @@ impl Heartbeats {
         {
             // The gap is capped, because a longer one was an outage, which says nothing about the
             // next heartbeat.
-            self.gaps.add(self.gap(now.since(last)).min(interval + self.config.pause * 2), WINDOW_GAPS);
+            let gap_max = interval + self.config.pause * 2;
+            let gap = self.gap(now.since(last)).min(gap_max);
+            self.gaps.add(gap, WINDOW_GAPS);
             self.counted_at = now;
         }
         self.last = Some(now);

@@ -231,8 +231,9 @@ impl Detector {
         }
 
         if role == Role::Candidate {
+            let cause = self.cause.unwrap_or(Cause::NoLeader);
             // If another election follows, this one has had no result.
-            let cause = self.cause.replace(Cause::NoResult).unwrap_or(Cause::NoLeader);
+            self.cause = Some(Cause::NoResult);
             self.elections.worsen(u32::from(cause == Cause::NoResult));
             self.notify(Notice::Election { term: raft.term(), cause });
         }
@@ -256,7 +257,11 @@ impl Detector {
     /// to, if this node leads and should not.
     pub(crate) fn review(&mut self, cx: &Context<'_>, raft: &Raft, fx: &mut impl Outlet) -> Option<NodeId> {
         self.next_review = cx.now + raft.config().heartbeat / 2;
-        self.own.unfit_since = self.own.is_unfit.then(|| self.own.unfit_since.unwrap_or(cx.now));
+        if self.own.is_unfit {
+            self.own.unfit_since.get_or_insert(cx.now);
+        } else {
+            self.own.unfit_since = None;
+        }
         self.follow_members(raft, fx);
         self.follow_leader(raft);
         self.timing = self.estimate(cx.now, raft);
@@ -323,19 +328,10 @@ impl Detector {
         // A peer that has reported nothing is taken to be like this node.
         let sync_of = |id| self.report_of(id, now).map_or(own_sync, |report| report.sync);
         timing.sync = quickest_majority(voters_of(raft), sync_of).unwrap_or_default().min(most);
-
-        // The longest round trip to a living voter counts. That to the last leader is the freshest,
-        // until the others have been pinged again.
-        let is_fresh = raft.leader_silence(now) < self.unit * probes::FOLLOWER_ELECTIONS;
-        let last_leader = if is_fresh { self.heartbeats.as_ref().map(|it| it.leader) } else { None };
-        let counts = |id: NodeId, peer: &Peer| {
-            last_leader == Some(id) || (raft.configuration().is_voter(id) && peer.answers(now, self.unit))
-        };
-        let counted = self.peers.iter().filter(|(id, peer)| counts(**id, peer));
-        let round_trips = counted.filter_map(|(_, peer)| peer.round_trip);
-        timing.round_trip = round_trips.max().unwrap_or_default().min(most);
+        timing.round_trip = self.longest_round_trip(now, raft).min(most);
 
         if self.flaw != Some(DetectorFlaw::FixedElectionWait) {
+            // A vote takes a round trip and a sync, and an election gets twice that time.
             let needed = (timing.round_trip + timing.sync.max(own_sync).min(most)) * 2;
             timing.election = self.elections.scale(needed.max(self.unit));
         }
@@ -346,17 +342,34 @@ impl Detector {
 
         if let Some(heartbeats) = &self.heartbeats {
             let leader = self.peers.get(&heartbeats.leader);
-            // A member that knows that it is slow waits longer for others, and they wait longer for
-            // it. So the worse score of this node and the leader counts.
-            let mut health = self.own.health;
-            let theirs = leader.and_then(Peer::last_report).map_or(0, |report| report.health);
-            health.worsen(theirs.saturating_sub(health.score()));
+            let health = self.worse_health(leader);
             let round_trip = leader.and_then(|peer| peer.round_trip).unwrap_or_default().min(most);
             let (busy, at_rest) = heartbeats.patience(round_trip);
             timing.silence = health.scale(busy);
             timing.silence_at_rest = health.scale(at_rest);
         }
         timing
+    }
+
+    /// The longest round trip to a voter that answers. The last leader counts too, until it has
+    /// been silent for long: its measurement is the freshest until the others are pinged again.
+    fn longest_round_trip(&self, now: Mono, raft: &Raft) -> Duration {
+        let is_fresh = raft.leader_silence(now) < self.unit * probes::FOLLOWER_ELECTIONS;
+        let last_leader = if is_fresh { self.heartbeats.as_ref().map(|it| it.leader) } else { None };
+        let counts = |id: NodeId, peer: &Peer| {
+            last_leader == Some(id) || (raft.configuration().is_voter(id) && peer.answers(now, self.unit))
+        };
+        let counted = self.peers.iter().filter(|(id, peer)| counts(**id, peer));
+        counted.filter_map(|(_, peer)| peer.round_trip).max().unwrap_or_default()
+    }
+
+    /// The local health of this node, or the leader's if that is worse. A member that knows that it
+    /// is slow waits longer for others, and they wait longer for it.
+    fn worse_health(&self, leader: Option<&Peer>) -> LocalHealth {
+        let mut health = self.own.health;
+        let leader_score = leader.and_then(Peer::last_report).map_or(0, |report| report.health);
+        health.worsen(leader_score.saturating_sub(health.score()));
+        health
     }
 
     /// A peer's report, unless it is too old to be of use.

@@ -1,8 +1,9 @@
 //! What a node knows about itself: how long its syncs take, and how late its timers fire.
 //!
-//! A node is *stalled* if a sync takes very long, or if it is unfit. Late timers show that it is
-//! short of CPU time. They raise its score of *local health*, which makes it wait longer before it
-//! suspects its leader. Constants named `_ELECTIONS` count in election timeouts.
+//! A node is *stalled* if a sync takes very long, or if it is *unfit* because of damage or a fault
+//! that its driver has found. Late timers show that it is short of CPU time. They raise its score
+//! of *local health*, in which higher is worse, so that it waits longer before it suspects its
+//! leader. Constants named `_ELECTIONS` count in election timeouts.
 
 use std::time::Duration;
 
@@ -91,17 +92,19 @@ impl Own {
         self.lag = (self.lag * LAG_WEIGHT + late.min(self.unit)) / (LAG_WEIGHT + 1);
         if late > self.late_after {
             self.health.worsen(1);
+            self.health_changed = now;
         } else if now.since(self.health_changed) >= self.unit * CALM_ELECTIONS {
             self.health.improve();
-        } else {
-            return;
+            self.health_changed = now;
         }
-        self.health_changed = now;
     }
 
     /// How long a sync takes at present: as long as the last one, or as the one under way if that
     /// is longer. A disk that has been idle for an election timeout may have recovered, so its last
     /// sync does not count as a stall. After a longer rest it does not count as slow either.
+    ///
+    /// With an election timeout of 1 s, a stall begins at 2 s. A last sync of 3 s then counts fully
+    /// for 1 s, as 1 s until the disk has been idle for 10 s, and as 0.1 s after that.
     pub fn sync(&self, now: Mono) -> Duration {
         // Only the time before the present sync was idle.
         let last = match self.syncing_since.unwrap_or(now).since(self.synced_at) {
@@ -109,7 +112,8 @@ impl Own {
             idle if idle < self.unit * CALM_ELECTIONS => self.last_sync.min(self.stall() / 2),
             _ => self.last_sync.min(self.unit / IDLE_SYNC_DIVISOR),
         };
-        last.max(self.syncing_since.map_or(Duration::ZERO, |since| now.since(since)))
+        let under_way = self.syncing_since.map_or(Duration::ZERO, |since| now.since(since));
+        last.max(under_way)
     }
 
     /// The duration from which a sync counts as a stall.

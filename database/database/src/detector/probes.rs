@@ -4,6 +4,15 @@
 //! ping less often, unless something is in doubt. A member that does not answer is pinged through
 //! others, the *helpers*. If it answers these and still not the direct ping, the link is at fault,
 //! and the driver is asked for a detour.
+//!
+//! ```text
+//! origin --PingRequest--> helper --IndirectPing--> target
+//! origin <----Reached---- helper <--IndirectAck--- target
+//! ```
+//!
+//! A peer is *doubted* while a ping to it is overdue, which is when the helpers are asked. It is
+//! *hurried* if its next ping is due after a quarter of `unit` already. It is *readable* if its
+//! program is known to understand probes.
 
 use std::time::Duration;
 
@@ -96,21 +105,23 @@ variants!(Probe {
 record!(Stamp { life, sent });
 
 impl Detector {
+    /// Sends the pings that are due, and looks for detours to the doubted peers.
     pub(super) fn send_probes(&mut self, cx: &Context<'_>, raft: &Raft, fx: &mut impl Outlet) {
         let now = cx.now;
         let unit = self.unit;
         let compares = self.handover.is_comparing();
-        let usual = match raft.role() {
+        let usual_interval = match raft.role() {
             Role::Leader => unit,
             _ => unit * FOLLOWER_ELECTIONS.max(self.peers.len() as u32 / FOLLOWER_PINGS_MAX),
         };
         // A member that may be stalled has to know whether the others are too.
-        let is_urgent = compares || self.own.is_unfit || self.own.sync(now) > self.own.stall() / 2;
+        let may_be_stalled = self.own.is_unfit || self.own.sync(now) > self.own.stall() / 2;
+        let is_urgent = compares || may_be_stalled;
 
         let ids: Vec<NodeId> = self.peers.keys().copied().collect();
         for id in ids {
             let peer = &self.peers[&id];
-            let interval = if is_urgent || peer.is_hurried { unit / 4 } else { usual };
+            let interval = if is_urgent || peer.is_hurried { unit / 4 } else { usual_interval };
             if !peer.is_readable {
                 // This peer cannot be pinged, because its program is too old or not known. While it
                 // is disconnected, it counts as not answering, because helpers may know its program
@@ -127,7 +138,7 @@ impl Detector {
                 peer.unanswered.get_or_insert(now);
             }
             if self.peers[&id].is_doubted(now, unit) && self.flaw != Some(DetectorFlaw::NoDetours) {
-                self.look_for_detour(now, id, usual, fx);
+                self.look_for_detour(now, id, usual_interval, fx);
             }
         }
     }
@@ -139,7 +150,8 @@ impl Detector {
         let peer = self.peer(target);
         // A member that was paused answers all pings at once, in any order. So the direct answer
         // gets a moment to follow that of the helper.
-        if let Some(Relay { via, .. }) = peer.helper.take_if(|helper| now.since(helper.at) >= unit / 10) {
+        let reached = peer.helper.take_if(|helper| now.since(helper.at) >= unit / 10);
+        if let Some(Relay { via, .. }) = reached {
             if peer.detour.is_none_or(|last| now.since(last.at) >= unit * DETOUR_ELECTIONS) {
                 peer.detour = Some(Relay { via, at: now });
                 fx.note_detour();
@@ -153,8 +165,12 @@ impl Detector {
         }
         peer.asked_around = Some(now);
         peer.hurry();
+        self.ask_helpers(now, target, fx);
+    }
 
-        let able = self.peers.iter().filter(|(_, peer)| peer.is_readable && peer.answers(now, unit));
+    /// Asks some of the peers that answer to ping `target`.
+    fn ask_helpers(&self, now: Mono, target: NodeId, fx: &mut impl Outlet) {
+        let able = self.peers.iter().filter(|(_, peer)| peer.is_readable && peer.answers(now, self.unit));
         let mut helpers: Vec<NodeId> = able.map(|(id, _)| *id).collect();
         if helpers.len() > HELPERS_MAX {
             let first = fx.choose_helper(helpers.len() as u32);
@@ -187,24 +203,7 @@ impl Detector {
                 }
             }
             Probe::Ack { stamp, report, clock, transit } => {
-                if stamp.life != self.life {
-                    return;
-                }
-                let Some(round_trip) = now.since_start().checked_sub(stamp.sent) else { return };
-                let Some(peer) = self.peers.get_mut(&from) else { return };
-
-                // The time in a queue of large messages says nothing about the link. Such a queue
-                // goes away with its messages, or moves with the leadership.
-                let is_queued = transit.max(cx.credit.transit(from)) > round_trip * 2 + self.unit / 10;
-                peer.answered(cx, round_trip, clock, is_queued);
-                peer.note_report(now, report);
-
-                let offset = peer.offset_beyond(OFFSET_MAX);
-                let was_clock_off = peer.is_clock_off;
-                peer.is_clock_off = offset.is_some();
-                if !was_clock_off && let Some(offset) = offset {
-                    self.notify(Notice::ClockOffset { peer: from, offset });
-                }
+                self.on_ack(cx, from, stamp, report, clock, transit)
             }
             Probe::PingRequest(target) if is_readable(target) => {
                 fx.send_probe(target, Probe::IndirectPing(from))
@@ -221,6 +220,38 @@ impl Detector {
                     peer.helper.get_or_insert(Relay { via: from, at: now });
                 }
             }
+        }
+    }
+
+    /// Learns the round trip, the clock and the state of a peer from the fields of its `Ack`.
+    fn on_ack(
+        &mut self,
+        cx: &Context<'_>,
+        from: NodeId,
+        stamp: Stamp,
+        report: Report,
+        clock: Duration,
+        transit: Duration,
+    ) {
+        let now = cx.now;
+        if stamp.life != self.life {
+            // An earlier process of this member has sent the ping.
+            return;
+        }
+        let Some(round_trip) = now.since_start().checked_sub(stamp.sent) else { return };
+        let Some(peer) = self.peers.get_mut(&from) else { return };
+
+        // The time in a queue of large messages says nothing about the link. Such a queue goes away
+        // with its messages, or moves with the leadership.
+        let is_queued = transit.max(cx.credit.transit(from)) > round_trip * 2 + self.unit / 10;
+        peer.answered(cx, round_trip, clock, is_queued);
+        peer.note_report(now, report);
+
+        let offset = peer.offset_beyond(OFFSET_MAX);
+        let was_clock_off = peer.is_clock_off;
+        peer.is_clock_off = offset.is_some();
+        if !was_clock_off && let Some(offset) = offset {
+            self.notify(Notice::ClockOffset { peer: from, offset });
         }
     }
 

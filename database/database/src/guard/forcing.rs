@@ -16,6 +16,10 @@
 //!    The error may pass, and until then nobody knows where that log ends.
 //! 6. Of several members with equal logs that are all being forced, one fixed member goes ahead.
 //!
+//! Rule 4 rests on each member's *lineage*: the list of its own lives, and its last *sighting* of
+//! each peer (`lives.rs`). If a member's lives do not fit a peer's sighting of it, the member runs
+//! on another directory, or on an older copy of its own.
+//!
 //! [`check_force`] decides about a start, and also about the member that the
 //! [advice](super::advice) names, so the two agree.
 
@@ -53,7 +57,7 @@ pub enum Objection {
     UnreadableLog,
 }
 
-/// The order of logs, from the oldest to the newest.
+/// The order of logs, from the oldest to the newest. The fields are compared from top to bottom.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct LogRank {
     has_entries: bool,
@@ -63,7 +67,7 @@ struct LogRank {
 }
 
 impl LogRank {
-    /// Returns `None` if the member has not told where its log ends.
+    /// Returns `None` if the member has not told where its log ends. That is less than any rank.
     fn of(member: &PeerData) -> Option<LogRank> {
         let last = member.last?;
         Some(LogRank { has_entries: last.index.0 > 0, is_of_cluster: !member.is_diverged, last })
@@ -77,12 +81,15 @@ impl LogRank {
 /// The first [`Objection`] that applies.
 pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> Result<(), Objection> {
     assert!(!peers.contains_key(&me), "expected only the peers of {me}, found itself among them");
+    // Rule 1.
     if let Some((id, _)) = peers.iter().find(|(_, peer)| peer.has_leader) {
         return Err(Objection::Leader(*id));
     }
     if can_elect(peers) {
         return Err(Objection::MajorityRuns);
     }
+
+    // Rules 2 and 5. A member `is_waiting` until it has been able to read its data directory.
     if own.is_waiting {
         return Err(Objection::UnreadableLog);
     }
@@ -93,10 +100,13 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
     if let Some((id, _)) = peers.iter().find(|(_, peer)| peer.is_waiting) {
         return Err(Objection::Waiting(*id));
     }
+
+    // Rule 4.
     if let Some((id, _)) = peers.iter().find(|(_, peer)| unnoticed_loss(me, own, peer).is_some()) {
         return Err(Objection::UnnoticedLoss(*id));
     }
 
+    // Rule 3.
     let peers = &as_known_to(own, peers);
     if let Some(newest) = newest_of(peers)
         && LogRank::of(&peers[&newest]) > Some(rank)
@@ -108,11 +118,15 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
         }
         return Err(Objection::Newer(newest));
     }
+
+    // Rule 6.
     for (id, peer) in peers {
         if peer.is_forcing && precedence(*id, peer) > precedence(me, own) {
             return Err(Objection::Preferred(*id));
         }
     }
+
+    // Rule 3 could not be checked for a peer that has not told where its log ends.
     match peers.iter().find(|(_, peer)| may_hide_newer_log(peer)) {
         Some((id, _)) => Err(Objection::Untold(*id)),
         None => Ok(()),

@@ -4,6 +4,9 @@
 //! makes no handshakes, and its log may be of a cluster that two members on empty disks have
 //! founded. So before `forcing.rs` compares the members' logs, it checks their [`Lineage`]s, which
 //! have the facts that a handshake would show.
+//!
+//! A member has lost data if its own list of lives lacks what a peer has seen of it. Each recovery
+//! makes it a new *incarnation*, with a higher number, against which older sightings do not count.
 
 use synod_machine::NodeId;
 
@@ -39,13 +42,16 @@ impl Lineage {
     /// How the member `id`, which has this lineage, differs from what the member with the lineage
     /// `witness` has seen of it. `None` if it does not differ, or has recovered since.
     pub(super) fn loss_known_to(&self, id: NodeId, witness: &Lineage) -> Option<Mismatch> {
-        let seen = witness.incarnations.seen.get(&id).copied().unwrap_or_default();
-        if self.incarnations.own > seen {
+        let seen_incarnation = witness.incarnations.seen.get(&id).copied().unwrap_or_default();
+        let has_recovered_since = self.incarnations.own > seen_incarnation;
+        if has_recovered_since {
             return None;
         }
-        // Only the directory and the lives of `own` are checked, so its peer and its count of
-        // records do not matter.
+        // Credentials are what a member shows in a handshake. The check takes the directory and the
+        // lives from `own`, and the sighting of `id` from `theirs`. It ignores the rest, so no
+        // published directory (`None`) and no count of records (0) is given.
         let own = self.lives.credentials(id, None, 0);
-        own.check(&witness.lives.credentials(id, None, 0)).err()
+        let theirs = witness.lives.credentials(id, None, 0);
+        own.check(&theirs).err()
     }
 }

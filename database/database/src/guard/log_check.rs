@@ -12,6 +12,10 @@
 //! The *base* of a log is the point after which its entries begin. A *run* is a sequence of intact
 //! records without a gap. Damage cuts a log into several runs, and [`LogEvidence::judge`] builds
 //! the new log from one of them.
+//!
+//! Records and entries are numbered separately. A record holds one write: a boot number, a vote, a
+//! base, or some entries. If records 4 and 5 of 8 are damaged, the runs are 1 to 3 and 6 to 8. A
+//! note that was taken at record 5 or later still has any vote that was in the gap.
 
 use std::collections::BTreeSet;
 
@@ -217,26 +221,22 @@ impl LogEvidence {
             return LogVerdict::StoreBehind(base);
         }
 
-        let noted = self.note.map_or(0, |note| note.records);
+        let last_noted = self.note.map_or(0, |note| note.records);
         let last_found = found.records.or(found.numbers.last().copied()).unwrap_or(0);
         // This is the number of the last record that is known to have been written.
-        let after = noted.max(last_found);
-        let has_end = found.records == Some(after);
-        // The log is sound if it is a single run that lacks nothing at either end.
-        if has_end
-            && !found.is_damaged
-            && let [run] = &runs[..]
-            && run.is_whole_log(self.applied.index)
-            && !self.note.is_some_and(|note| run.lacks(note.durable))
-        {
+        let last_written = last_noted.max(last_found);
+        let has_end = found.records == Some(last_written);
+        if has_end && !found.is_damaged && self.is_one_whole_run(&runs) {
             return LogVerdict::Sound;
         }
 
         // After an orderly stop, the note describes the very end of the log. It can then stand in
         // for lost last records, as an empty run.
-        let is_noted_to_end = self.note.is_some() && self.stopped_at == Some(noted) && noted == after;
-        if !has_end && is_noted_to_end && found.numbers.last() != Some(&after) {
-            runs.push(Run::of(after, &[]));
+        let is_noted_to_end =
+            self.note.is_some() && self.stopped_at == Some(last_noted) && last_noted == last_written;
+        let lacks_last_records = !has_end && found.numbers.last() != Some(&last_written);
+        if is_noted_to_end && lacks_last_records {
+            runs.push(Run::of(last_written, &[]));
         }
         // The damage does not matter if the last run has all that a start needs.
         if (has_end || is_noted_to_end)
@@ -244,32 +244,42 @@ impl LogEvidence {
             && self.replaces_all_before(last)
             && let Some(log) = self.log_of(last)
         {
-            return LogVerdict::Whole(self.new_log(after, &runs, log));
+            return LogVerdict::Whole(self.new_log(last_written, &runs, log));
         }
 
-        // Something may be lost. The member takes the usable log that reaches furthest, or else an
-        // empty one. In a divided keyspace an empty log begins at the origin, because other
-        // replicas may need old entries.
-        let newest = runs.iter().filter_map(|run| self.log_of(run)).max_by_key(UsableLog::last);
-        let base = if self.is_divided { &self.origin } else { &self.applied };
-        let log = newest.unwrap_or(UsableLog { base, entries: &[] });
-        LogVerdict::Lost(self.new_log(after, &runs, log))
+        LogVerdict::Lost(self.new_log(last_written, &runs, self.log_after_loss(&runs)))
     }
 
     /// What a log that is [`LogVerdict::Lost`] still has, if its vote and its last entry are known.
     pub fn remnant(&self, found: &FoundLog) -> Option<Remnant> {
         let runs = found.runs();
         let note = self.note?;
-        let end = runs.last()?;
+        let last_run = runs.last()?;
         // Only the note knows what was in the missing records. So it must have been taken after the
         // last gap, and the log must reach at least as far as the note.
-        let is_note_in_end = found.records >= Some(note.records) && note.records >= end.after;
-        if !is_note_in_end {
+        let is_note_in_last_run = (last_run.after..=found.records?).contains(&note.records);
+        if !is_note_in_last_run {
             return None;
         }
-        let last = if end.sets_end { end.entries.last()?.id() } else { note.last };
+        let last = if last_run.sets_end { last_run.entries.last()?.id() } else { note.last };
         let entries = runs.iter().map(|run| run.entries.iter().copied().cloned().collect());
         Some(Remnant::new(last, entries.collect()))
+    }
+
+    /// Whether there is only one run, which lacks no earlier records that a start needs.
+    fn is_one_whole_run(&self, runs: &[Run<'_>]) -> bool {
+        let [run] = runs else { return false };
+        run.is_whole_log(self.applied.index) && !self.note.is_some_and(|note| run.lacks(note.durable))
+    }
+
+    /// The log of a member that may have lost something: the usable one that reaches furthest, or
+    /// else an empty one.
+    fn log_after_loss<'a>(&'a self, runs: &'a [Run<'a>]) -> UsableLog<'a> {
+        let newest = runs.iter().filter_map(|run| self.log_of(run)).max_by_key(UsableLog::last);
+        // In a divided keyspace an empty log begins at the origin, because other replicas may need
+        // old entries.
+        let base = if self.is_divided { &self.origin } else { &self.applied };
+        newest.unwrap_or(UsableLog { base, entries: &[] })
     }
 
     /// Whether the records before a run are not needed, because the run and the note have the vote
@@ -295,14 +305,19 @@ impl LogEvidence {
         if self.is_divided {
             return None;
         }
+        self.log_after_store(run)
+    }
 
+    /// The log whose base is the store's last entry, with the later entries of a run; `None` if
+    /// these may not continue that entry.
+    fn log_after_store<'a>(&'a self, run: &'a Run<'a>) -> Option<UsableLog<'a>> {
         let applied = self.applied.last_included();
         let committed = self.committed;
         let applied_count = run.entries.partition_point(|entry| entry.index <= applied.index);
         let (before, entries) = run.entries.split_at(applied_count);
-        // The store's last entry becomes the base. Entries that are not committed may continue
-        // another history than the store's. So the run must go on in that entry's term, have that
-        // entry itself, or have a later one that is known to be committed.
+        // Entries that are not committed may continue another history than the store's. So the run
+        // must go on in the term of the store's last entry, have that entry itself, or have a later
+        // one that is known to be committed.
         let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
         let follows = |first: &&Entry| {
             first.index == applied.index.next()
@@ -317,6 +332,7 @@ impl LogEvidence {
     /// and the note, and then `log`. `after` is as in `NewLog`.
     fn new_log(&self, after: u64, runs: &[Run<'_>], log: UsableLog<'_>) -> NewLog {
         let note = self.note.unwrap_or_default();
+        // The highest term wins. Within a term, a vote is greater than `None`.
         let (term, vote) = runs.iter().filter_map(|run| run.vote).fold((note.term, note.vote), Ord::max);
         let number = runs.iter().filter_map(|run| run.boot).fold(note.boot, Ord::max);
         let mut writes = vec![

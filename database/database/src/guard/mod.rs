@@ -1,6 +1,9 @@
 //! The guard against lost data: what a member does when the [`lives`](crate::lives) show that it,
 //! or a peer, runs on an empty disk or on an older copy of its directory.
 //!
+//! A *sighting* is the furthest state in which a member has seen a peer. A member's *credentials*
+//! have its own lives and its sighting of the receiver, so each side can check both directories.
+//!
 //! # Rules
 //! 1. When a peer has seen more of a member than its directory has, the member saves the
 //!    [`Condition`] *recovering*, and starts again. It then follows without a vote until it has
@@ -25,9 +28,8 @@
 //! Without a majority of sound members nothing can recover. Then [`advice`] tells the operator what
 //! to do, and a forced start overrules the guard, if [`check_force`] permits it.
 //!
-//! A *sighting* is the furthest state in which a member has seen a peer. The driver keeps one
-//! [`Guard`]. In the handshake of each connection it sends [`Guard::greet`], and acts on the
-//! [`Verdict`] of [`Guard::meet`].
+//! The driver keeps one [`Guard`]. In the handshake of each connection it sends [`Guard::greet`],
+//! and acts on the [`Verdict`] of [`Guard::meet`].
 
 mod advice;
 mod forcing;
@@ -164,6 +166,18 @@ pub struct Incarnations {
     seen: BTreeMap<NodeId, Index>,
 }
 
+/// The losses of data that a handshake shows.
+struct Losses {
+    /// How this member's directory differs from the one that the peer has seen.
+    own_loss: Option<Mismatch>,
+    /// How the peer's directory differs from the one that this member has seen, unless the peer
+    /// knows of its loss or has recovered since.
+    peer_loss: Option<Mismatch>,
+    /// Whether each knows the other with another directory, so that one is left over from another
+    /// cluster (rule 5).
+    are_strangers: bool,
+}
+
 variants!(Condition { 0 => Sound, 1 => Recovering, 2 => Diverged });
 record!(Standing { condition, incarnation, last, has_leader, voters });
 record!(Incarnations { own, seen });
@@ -229,19 +243,7 @@ impl Guard {
     ) -> Verdict {
         let standing = theirs.standing.clone().unwrap_or_default();
         let ours = self.lives.credentials(peer, published, situation.records);
-        // The peer's sighting does not count if this member has recovered since.
-        let has_recovered = self.incarnations.own > theirs.seen;
-        let own_loss = if has_recovered { None } else { ours.check_own(&theirs.credentials).err() };
-
-        let peer_mismatch = theirs.credentials.check(&ours).err();
-        let is_peer_sound = standing.condition == Condition::Sound;
-        // A peer that knows of its loss, or has recovered since the sighting, may differ from it.
-        let is_peer_excused = !is_peer_sound || standing.incarnation > self.seen_incarnation(peer);
-        let peer_loss = if is_peer_excused { None } else { peer_mismatch };
-        // Each knows the other with another directory, so one is left over from another cluster
-        // (rule 5). Its condition and incarnation are of that cluster, and excuse nothing here.
-        let are_strangers =
-            own_loss == Some(Mismatch::OtherDirectory) && peer_mismatch == Some(Mismatch::OtherDirectory);
+        let Losses { own_loss, peer_loss, are_strangers } = self.find_losses(peer, &ours, theirs, &standing);
 
         if self.must_restart {
             // Until the restart, the node still acts on its former condition.
@@ -252,9 +254,10 @@ impl Guard {
             return Verdict::Wait;
         }
 
-        let knows_leader = is_peer_sound && standing.has_leader;
+        let is_peer_sound = standing.condition == Condition::Sound;
+        let peer_has_leader = is_peer_sound && standing.has_leader;
         match (self.condition, own_loss, peer_loss) {
-            (Condition::Diverged, Some(loss), _) if knows_leader => {
+            (Condition::Diverged, Some(loss), _) if peer_has_leader => {
                 self.must_restart = true;
                 Verdict::SetAside(loss)
             }
@@ -262,7 +265,7 @@ impl Guard {
             (Condition::Sound, Some(_), _) if peer_loss.is_some() || are_strangers => Verdict::Foreign,
             (Condition::Sound, Some(loss), _) => match self.accused((me, peer), loss, situation) {
                 // `accused` has just found this member diverged, so rule 4 applies at once.
-                Verdict::Recover(_) if self.condition == Condition::Diverged && knows_leader => {
+                Verdict::Recover(_) if self.condition == Condition::Diverged && peer_has_leader => {
                     Verdict::SetAside(loss)
                 }
                 verdict => verdict,
@@ -278,6 +281,28 @@ impl Guard {
         }
     }
 
+    /// Checks the credentials of both sides against each other. `standing` is the peer's.
+    fn find_losses(
+        &self,
+        peer: NodeId,
+        ours: &Credentials,
+        theirs: &Greeting,
+        standing: &Standing,
+    ) -> Losses {
+        // The peer's sighting does not count if this member has recovered since.
+        let has_recovered = self.incarnations.own > theirs.seen;
+        let own_loss = if has_recovered { None } else { ours.check_own(&theirs.credentials).err() };
+
+        let peer_mismatch = theirs.credentials.check(ours).err();
+        let is_peer_excused =
+            standing.condition != Condition::Sound || standing.incarnation > self.seen_incarnation(peer);
+        let peer_loss = if is_peer_excused { None } else { peer_mismatch };
+        // A stranger's condition and incarnation are of another cluster, and excuse nothing here.
+        let are_strangers =
+            own_loss == Some(Mismatch::OtherDirectory) && peer_mismatch == Some(Mismatch::OtherDirectory);
+        Losses { own_loss, peer_loss, are_strangers }
+    }
+
     /// Handles a peer's claim that this sound member has lost data.
     pub fn accused(
         &mut self,
@@ -286,8 +311,8 @@ impl Guard {
         situation: &Situation,
     ) -> Verdict {
         let Situation { voters, committed, committed_at_start, .. } = situation;
-        let is_other = loss == Mismatch::OtherDirectory;
-        if is_other && situation.is_restored {
+        let is_other_directory = loss == Mismatch::OtherDirectory;
+        if is_other_directory && situation.is_restored {
             // The operator has made this directory on purpose, and may have missed an old member.
             // So the accusers count as leftovers while the other voters are a majority.
             self.accusers.insert(peer);
@@ -299,8 +324,9 @@ impl Guard {
         // The member has diverged if it has committed entries since its loss. A single voter
         // commits at once in each life. In another directory, every committed entry has come after
         // the loss.
+        let is_only_voter = voters.iter().eq([&me]);
         let has_diverged =
-            voters.iter().eq([&me]) || committed > committed_at_start || (is_other && *committed > Index(0));
+            is_only_voter || committed > committed_at_start || (is_other_directory && *committed > Index(0));
         self.condition = if has_diverged { Condition::Diverged } else { Condition::Recovering };
         self.must_restart = true;
         Verdict::Recover(loss)

@@ -2,7 +2,12 @@
 //!
 //! A comparison begins with an entry of the log. Each member then hashes its keys as of that entry,
 //! and proposes the result (`cluster.rs`). The leader begins *regular* comparisons at an interval.
-//! Events that can make replicas differ cause one *out of turn*.
+//! Events that can make replicas differ cause one *out of turn*: the start of a member that has
+//! keys, a change of the members, and the end of the moves of shards.
+//!
+//! A member's own part has three steps. It gives its driver a `HashJob`, keeps the result as
+//! *unreported*, and proposes that until it is in the log. Its `Facts` are what it knows of the
+//! cluster's replicated state.
 
 use std::time::Duration;
 
@@ -136,21 +141,26 @@ impl Maintenance {
         comparisons.unreported = hashes;
     }
 
+    /// Takes part in the present comparison, and requests the next one when it is due.
     pub(super) fn review_comparisons(&mut self, facts: &Facts, usage: Usage, leads: bool) {
         self.note_reasons(facts, usage, leads);
         if let Some(comparison) = &facts.cluster.comparison {
             self.take_part(facts, comparison);
         }
+        self.request_comparison_if_due(facts, leads);
+    }
 
+    /// Proposes a regular comparison or one out of turn, and sets the time to check again.
+    fn request_comparison_if_due(&mut self, facts: &Facts, leads: bool) {
         let Maintenance { config, requests, comparisons, .. } = self;
-        let default =
-            if facts.cluster.level < Level::ALARMS { FIRST_COMPARISON_AFTER } else { COMPARE_EVERY };
+        let default = if raises_level(facts) { FIRST_COMPARISON_AFTER } else { COMPARE_EVERY };
         let every = config.compare_every.unwrap_or(default);
         if every.is_zero() || facts.is_alone() {
             return;
         }
 
         let now = requests.now;
+        // Hashing may take only a share of the member's time, so slow hashes stretch the interval.
         let every = every.max(comparisons.hashing_time * config.comparing_share);
         let is_regular = now.since(comparisons.compared_at) >= every;
         if is_regular {
@@ -168,7 +178,8 @@ impl Maintenance {
         }
 
         // The wait is capped at a day, because a huge interval could overflow the clock.
-        requests.wake_at(now + (every - now.since(comparisons.compared_at)).min(FIRST_COMPARISON_AFTER));
+        let until_regular = every - now.since(comparisons.compared_at);
+        requests.wake_at(now + until_regular.min(FIRST_COMPARISON_AFTER));
         if let Some(since) = comparisons.wanted_since {
             requests.wake_at(since + config.compare_soon_after);
         }
@@ -176,30 +187,40 @@ impl Maintenance {
 
     /// Notes whether something has happened that needs a comparison out of turn.
     fn note_reasons(&mut self, facts: &Facts, usage: Usage, leads: bool) {
+        let does_start_count = self.judge_start(facts, usage);
         let comparisons = &mut self.comparisons;
         let before = std::mem::replace(&mut comparisons.seen, Seen::of(facts));
+        // A new comparison serves all earlier reasons.
         if before.comparison != comparisons.seen.comparison {
             comparisons.wanted_since = None;
         }
-
-        // The start of an upgraded member must not cause the cluster's first comparison, after
-        // which it could not go back to its older version.
-        let may_be_first = facts.cluster.level >= Level::ALARMS || !self.config.is_upgraded;
-        // A member that has joined later, so that there is a list of members, has copied its keys.
-        // A founder that started empty may have applied the first writes of clients by now, but
-        // these need no comparison.
-        let has_joined_keys = facts.list.is_some() && usage.revision > 1;
-        // The start is judged once, when the member has caught up.
-        let had_keys = if self.has_caught_up { comparisons.had_keys.take() } else { None };
-        let has_started = may_be_first && had_keys.is_some_and(|had_keys| had_keys || has_joined_keys);
 
         // A change of the members counts when consensus has reached the configuration of the list.
         let has_new_members = before.configuration != facts.configuration
             && facts.list.as_ref().is_none_or(|list| list.configuration() == facts.configuration);
         let has_moved = before.is_moving && !comparisons.seen.is_moving;
-        if has_started || (leads && (has_new_members || has_moved)) {
+        if does_start_count || (leads && (has_new_members || has_moved)) {
             comparisons.wanted_since = Some(self.requests.now);
         }
+    }
+
+    /// Returns whether this member's start needs a comparison. The start is judged once, when the
+    /// member has caught up. All other calls return `false`.
+    fn judge_start(&mut self, facts: &Facts, usage: Usage) -> bool {
+        if !self.has_caught_up {
+            return false;
+        }
+        let Some(had_keys) = self.comparisons.had_keys.take() else { return false };
+        // The start of an upgraded member must not cause the cluster's first comparison, after
+        // which it could not go back to its older version.
+        if self.config.is_upgraded && raises_level(facts) {
+            return false;
+        }
+        // A member that has joined later, so that there is a list of members, has copied its keys.
+        // A founder that started empty may have applied the first writes of clients by now, but
+        // these need no comparison.
+        let has_copied_keys = facts.list.is_some() && usage.revision > 1;
+        had_keys || has_copied_keys
     }
 
     /// Hashes this member's keys for a comparison, and reports the result.
@@ -221,6 +242,12 @@ impl Maintenance {
             comparisons.sent = Some(at);
         }
     }
+}
+
+/// Whether a comparison would raise the cluster's format level. Comparisons have the level of
+/// alarms.
+fn raises_level(facts: &Facts) -> bool {
+    facts.cluster.level < Level::ALARMS
 }
 
 impl Seen {

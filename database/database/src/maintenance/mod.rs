@@ -31,6 +31,12 @@
 //!   because the member cannot return to that version afterwards.
 //! - After a start the store may be far behind. So its size is no reason to raise or lower the
 //!   alarm until a linearizable read has succeeded.
+//!
+//! # When there is room again
+//! The quota judges that from the present usage, and from the one at which the store was found full
+//! (the field `full`). The member notes the latter when it refuses a request for lack of room, when
+//! its own check finds the store full, and when an operator's alarm appears. An *old* alarm, which
+//! the member asked for before its start, leaves no such note.
 
 mod comparisons;
 mod facts;
@@ -175,7 +181,8 @@ pub struct Maintenance {
 #[derive(Debug, Default)]
 struct Requests {
     now: Mono,
-    /// The earliest time of the next command of a purpose; `None` while one is under way.
+    /// The earliest time of the next command of a purpose; `None` while one is under way. A purpose
+    /// has no entry before its first command.
     next_at: BTreeMap<Purpose, Option<Mono>>,
     actions: Vec<Action>,
     deadline: Option<Mono>,
@@ -298,22 +305,23 @@ impl Maintenance {
     fn review_space(&mut self, facts: &Facts, usage: Usage) {
         let alarm = Alarm { member: facts.me, kind: AlarmKind::NoSpace };
         let has_no_space = facts.has_alarm(alarm.member, alarm.kind);
+        // Only a planted bug decides on an earlier usage than the present one.
         if !facts.has(MaintenanceFlaw::MeasuresOnlyAfterWrites) || usage.revision != self.measured.revision {
             self.measured = usage;
         }
         let usage = self.measured;
         self.follow_alarm(facts, has_no_space, usage);
 
-        let owes_alarm = std::mem::take(&mut self.owes_alarm);
+        let has_refused_request = std::mem::take(&mut self.owes_alarm);
+        // Nobody would lower the alarm of a removed member.
+        let may_raise = !facts.is_former();
         if has_no_space {
             if self.has_caught_up && !self.is_raising() && facts.quota.has_room_again(usage, self.full) {
                 self.requests.send(Purpose::Lower, propose(MemberChange::Lower(alarm)));
             }
-        } else if facts.is_former() {
-            // Nobody would lower the alarm of a removed member.
-        } else if owes_alarm {
+        } else if may_raise && has_refused_request {
             self.requests.send_now(Purpose::Raise, propose(MemberChange::Raise(alarm)));
-        } else if self.has_caught_up && facts.quota.is_full(usage) {
+        } else if may_raise && self.has_caught_up && facts.quota.is_full(usage) {
             self.full = Some(usage);
             self.requests.send(Purpose::Raise, propose(MemberChange::Raise(alarm)));
         }
@@ -349,6 +357,7 @@ impl Maintenance {
         }
     }
 
+    /// Ends the watches of a member that has become corrupt, and lets another member lead.
     fn review_corruption(&mut self, facts: &Facts, leads: bool) {
         let is_corrupt = facts.refuses_reads();
         if !self.was_corrupt && facts.refuses_watches() {
@@ -357,16 +366,21 @@ impl Maintenance {
         self.was_corrupt = is_corrupt;
 
         let is_unfit = is_corrupt || (self.had_no_space && facts.has(MaintenanceFlaw::FullLeaderHandsOver));
-        if !is_unfit || !leads {
-            return;
+        if is_unfit && leads {
+            self.hand_over_leadership(facts);
         }
+    }
+
+    /// Offers the leadership to the other voters that are not corrupt, to one in each attempt.
+    fn hand_over_leadership(&mut self, facts: &Facts) {
         let is_heir = |id: &NodeId| *id != facts.me && !facts.has_alarm(*id, AlarmKind::Corrupt);
         let heirs: Vec<NodeId> = facts.voters().into_iter().filter(is_heir).collect();
         if heirs.is_empty() {
             return;
         }
         let heir = heirs[self.handovers % heirs.len()];
-        if self.requests.send(Purpose::HandOver, Command::Transfer(heir)) {
+        let is_sent = self.requests.send(Purpose::HandOver, Command::Transfer(heir));
+        if is_sent {
             self.handovers += 1;
         }
     }
@@ -381,7 +395,8 @@ impl Maintenance {
         }
         let rank = |id: &NodeId| founders.iter().position(|(founder, _)| founder == id).unwrap_or(usize::MAX);
         let mut voters = Vec::from_iter(voters);
-        // The leader keeps its vote, which saves an election.
+        // The leader sorts first (`false` is less than `true`) and keeps its vote, which saves an
+        // election. The founders follow in their order, and then the other voters.
         voters.sort_by_key(|id| (*id != facts.me, rank(id)));
         let voters = voters.into_iter().take(VOTERS_MAX).collect();
         let limit = VoteChange::Limit { founders: founders.iter().cloned().collect(), voters };

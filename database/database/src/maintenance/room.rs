@@ -1,4 +1,7 @@
 //! Decides whether a member has room for a client's change.
+//!
+//! `Facts` is what the member knows of itself and its cluster, such as the quota, the alarms and
+//! the shard map.
 
 use synod_machine::NodeId;
 use synod_storage::mvcc::{Operation, PutRequest, RequestOp, Step, TxnRequest};
@@ -50,22 +53,27 @@ impl Facts {
             return Verdict::Accept;
         }
 
-        let is_heeded = |member| member == self.me || !self.has(MaintenanceFlaw::AlarmBindsOnlyItsMember);
-        // An alarm stops only the changes that add data at its member. If its id is that of no
-        // member, it stops them for all keys.
-        let fills =
-            |member| self.may_grow(member, operation) || self.configuration.members().all(|id| id != member);
-        let forbids = |alarm: &Alarm| {
-            alarm.kind == AlarmKind::NoSpace && is_heeded(alarm.member) && fills(alarm.member)
-        };
         let has_room = fits(operation, usage.bytes, self.quota.limit_bytes) && !usage.disk.is_full();
-        if self.cluster.alarms.iter().any(forbids) {
+        if self.cluster.alarms.iter().any(|alarm| self.is_stopped_by(alarm, operation)) {
             Verdict::NoSpace
         } else if !has_room && self.may_grow(self.me, operation) {
             Verdict::Full
         } else {
             Verdict::Accept
         }
+    }
+
+    /// Whether an alarm stops an operation that makes stores grow. `NoSpace` stops only the changes
+    /// that add data at its member. If its id is that of no member, it stops them for all keys.
+    fn is_stopped_by(&self, alarm: &Alarm, operation: &Operation) -> bool {
+        if alarm.kind != AlarmKind::NoSpace {
+            return false;
+        }
+        // With this planted bug, a member ignores the alarms of the others.
+        if alarm.member != self.me && self.has(MaintenanceFlaw::AlarmBindsOnlyItsMember) {
+            return false;
+        }
+        self.may_grow(alarm.member, operation) || self.configuration.members().all(|id| id != alarm.member)
     }
 
     /// Whether an operation that makes stores grow may do so at a member. In a divided keyspace, it

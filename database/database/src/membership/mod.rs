@@ -203,16 +203,15 @@ impl MemberList {
     ) -> Result<MemberList, MembershipRefusal> {
         let MembershipChange { founders, observed, action } = change;
         let mut list = list.cloned().unwrap_or_else(|| MemberList::founded(founders));
-        // `observes` means that a new or promoted member becomes an observer. That is also so if a
-        // vote is free while there are observers, because the leader gives it to the first of them
-        // that has the log.
-        let observes =
+        // A new or promoted member becomes an observer even if a vote is free while there are
+        // observers, because the leader gives that vote to the first of them that has the log.
+        let as_observer =
             level >= Level::OBSERVERS && (list.voters().count() >= VOTERS_MAX || !list.observers.is_empty());
-        list.check(&action, &observed, observes, learners_max, has_started)?;
+        list.check(&action, &observed, as_observer, learners_max, has_started)?;
 
         match action {
             MembershipAction::Add(id, member) => {
-                if observes && !member.is_learner {
+                if as_observer && !member.is_learner {
                     list.observers.insert(id);
                 }
                 list.members.insert(id, member);
@@ -226,7 +225,7 @@ impl MemberList {
                 list.members.entry(id).and_modify(|member| member.peer_urls = peer_urls);
             }
             MembershipAction::Promote(id) => {
-                if observes {
+                if as_observer {
                     list.observers.insert(id);
                 }
                 list.members.entry(id).and_modify(|member| member.is_learner = false);
@@ -245,67 +244,102 @@ impl MemberList {
         Ok(list)
     }
 
-    /// Checks an action by etcd's rules. `observes` says that a new or promoted member gets no
+    /// Checks an action by etcd's rules. `as_observer` says that a new or promoted member gets no
     /// vote.
     fn check(
         &self,
         action: &MembershipAction,
         observed: &Observed,
-        observes: bool,
+        as_observer: bool,
         learners_max: usize,
         has_started: impl Fn(NodeId) -> bool,
     ) -> Result<(), MembershipRefusal> {
-        let voters = || self.voters();
-        let started = |id: &NodeId| has_started(*id);
-        let in_touch = |id: &NodeId| observed.in_touch.contains(id);
-        let known = |id| self.members.get(id).ok_or(MembershipRefusal::UnknownMember);
-        let require = |condition, refusal| if condition { Ok(()) } else { Err(refusal) };
         match action {
             MembershipAction::Add(id, member) => {
-                let voters_then = voters().count() + 1;
-                let started_now = voters().filter(started).count();
-                // A second member may join one that was restored alone.
-                let is_second = started_now == 1 && voters_then == 2;
-                let has_majority = started_now > voters_then / 2 || is_second;
-                require(observes || member.is_learner || has_majority, MembershipRefusal::TooFewStarted)?;
-                require(observes || voters().all(|id| in_touch(&id)), MembershipRefusal::Unhealthy)?;
-
-                let is_known = self.members.contains_key(id) || self.is_former(*id);
-                require(!is_known, MembershipRefusal::IdExists)?;
-                self.check_urls(*id, &member.peer_urls)?;
-                let learners = self.members.values().filter(|member| member.is_learner).count();
-                require(!member.is_learner || learners < learners_max, MembershipRefusal::TooManyLearners)?;
-                require(self.members.len() < MEMBERS_MAX, MembershipRefusal::TooManyMembers)
+                if !as_observer {
+                    self.check_majority_for_addition(member, observed, has_started)?;
+                }
+                self.check_new_member(*id, member, learners_max)
             }
             MembershipAction::Remove(id) => {
-                if self.members.contains_key(id) && !self.is_voter(*id) {
+                let has_no_vote = self.members.contains_key(id) && !self.is_voter(*id);
+                if has_no_vote {
                     return Ok(());
                 }
-                let left = || voters().filter(|voter| voter != id);
-                let keeps_started = left().filter(started).count() > left().count() / 2;
-                require(keeps_started, MembershipRefusal::TooFewStarted)?;
-
-                // The removal of a member that is down cannot cost a majority. Otherwise the other
-                // voters that are in touch must be a majority of those that remain.
-                let all = voters().count();
-                let active = voters().filter(in_touch).count();
-                let keeps_majority = !in_touch(id) || active > 1 + all.saturating_sub(1) / 2;
-                require(keeps_majority, MembershipRefusal::Unhealthy)?;
-                known(id).map(drop)
+                self.check_majority_for_removal(*id, observed, has_started)?;
+                self.known_member(*id).map(drop)
             }
             MembershipAction::Update(id, peer_urls) => {
-                known(id)?;
+                self.known_member(*id)?;
                 self.check_urls(*id, peer_urls)
             }
             MembershipAction::Promote(id) => {
-                require(known(id)?.is_learner, MembershipRefusal::NotLearner)?;
+                require(self.known_member(*id)?.is_learner, MembershipRefusal::NotLearner)?;
                 require(observed.in_sync.contains(id), MembershipRefusal::LearnerNotReady)?;
-                let voters_then = voters().count() + 1;
-                let started_then = voters().filter(started).count() + 1;
-                require(observes || started_then > voters_then / 2, MembershipRefusal::TooFewStarted)
+                let voters_then = self.voters().count() + 1;
+                let started_then = self.voters().filter(|voter| has_started(*voter)).count() + 1;
+                require(as_observer || started_then > voters_then / 2, MembershipRefusal::TooFewStarted)
             }
-            MembershipAction::Retain(id) => known(id).map(drop),
+            MembershipAction::Retain(id) => self.known_member(*id).map(drop),
         }
+    }
+
+    /// Checks that the voters that have started stay a majority, and that all voters are in touch.
+    fn check_majority_for_addition(
+        &self,
+        member: &ListedMember,
+        observed: &Observed,
+        has_started: impl Fn(NodeId) -> bool,
+    ) -> Result<(), MembershipRefusal> {
+        let voters_then = self.voters().count() + 1;
+        let started_now = self.voters().filter(|voter| has_started(*voter)).count();
+        // A second member may join one that was restored alone.
+        let is_second = started_now == 1 && voters_then == 2;
+        let has_majority = started_now > voters_then / 2 || is_second;
+        require(member.is_learner || has_majority, MembershipRefusal::TooFewStarted)?;
+        require(self.voters().all(|voter| observed.in_touch.contains(&voter)), MembershipRefusal::Unhealthy)
+    }
+
+    /// Checks that a member's id and URLs are new, and that the list has room for it.
+    fn check_new_member(
+        &self,
+        id: NodeId,
+        member: &ListedMember,
+        learners_max: usize,
+    ) -> Result<(), MembershipRefusal> {
+        let is_known = self.members.contains_key(&id) || self.is_former(id);
+        require(!is_known, MembershipRefusal::IdExists)?;
+        self.check_urls(id, &member.peer_urls)?;
+        let learners = self.members.values().filter(|member| member.is_learner).count();
+        require(!member.is_learner || learners < learners_max, MembershipRefusal::TooManyLearners)?;
+        require(self.members.len() < MEMBERS_MAX, MembershipRefusal::TooManyMembers)
+    }
+
+    /// Checks that a majority of the voters other than `id` has started, and that the removal does
+    /// not cost the majority that is in touch.
+    fn check_majority_for_removal(
+        &self,
+        id: NodeId,
+        observed: &Observed,
+        has_started: impl Fn(NodeId) -> bool,
+    ) -> Result<(), MembershipRefusal> {
+        let others = || self.voters().filter(|voter| *voter != id);
+        let others_started = others().filter(|voter| has_started(*voter)).count();
+        require(others_started > others().count() / 2, MembershipRefusal::TooFewStarted)?;
+
+        // The removal of a member that is down cannot cost a majority.
+        if !observed.in_touch.contains(&id) {
+            return Ok(());
+        }
+        // The 1 is the member itself. Of 5 voters, 4 remain. Their majority is 3, so 4 must be in
+        // touch now.
+        let in_touch = self.voters().filter(|voter| observed.in_touch.contains(voter)).count();
+        let voters_then = self.voters().count().saturating_sub(1);
+        require(in_touch > 1 + voters_then / 2, MembershipRefusal::Unhealthy)
+    }
+
+    fn known_member(&self, id: NodeId) -> Result<&ListedMember, MembershipRefusal> {
+        self.members.get(&id).ok_or(MembershipRefusal::UnknownMember)
     }
 
     /// No two members may share a peer URL.
@@ -314,6 +348,10 @@ impl MemberList {
         let is_taken = others.flat_map(|(_, member)| &member.peer_urls).any(|url| peer_urls.contains(url));
         if is_taken { Err(MembershipRefusal::PeerUrlExists) } else { Ok(()) }
     }
+}
+
+fn require(condition: bool, refusal: MembershipRefusal) -> Result<(), MembershipRefusal> {
+    if condition { Ok(()) } else { Err(refusal) }
 }
 
 #[cfg(test)]

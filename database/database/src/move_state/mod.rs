@@ -6,10 +6,20 @@
 //! the source's compacted revision, which arrives in numbered pages. Each later revision is then
 //! repeated by one entry.
 //!
+//! A move usually goes through the phases `Copying`, `Following`, `Switching`, `Leading` and
+//! `Finished`. A *return* goes from `Leading` through `Returning` back to `Following`. An
+//! operator's `Order` asks for a switch, a return or the end, and the leader carries it out.
+//!
 //! An entry may reach the log late, so each names the *epoch* in which it was decided. The epoch
 //! rises with each new phase. A *stage* is a series of epochs that differ only by attempts at a
 //! switch or a return. Some steps count only in their own epoch, and the others throughout their
 //! stage.
+//!
+//! A standby may have the last copy of a primary that has lost data, and two `Proofs` protect it.
+//! The first is the witness. The leader renews it at the primary in regular *rounds*, and *notes*
+//! its revision in the standby's own log. The replicas count the rounds that leave the note behind
+//! the copy, and stop trusting it after too many. The second is the *saved copy*, a whole copy that
+//! a member keeps on its disk while the store receives a new base.
 //!
 //! Several details exist for members of version 0.1.4, which know only the earlier steps.
 
@@ -536,9 +546,10 @@ impl MoveState {
             | Step::Unequal
             | Step::Note { .. } => phase != Finished,
             Step::Complete(..) => phase.source_leads(),
+            // These are requests to a primary, and never steps of a cluster's own move.
             Step::Fence(_) | Step::TakeFence => false,
             Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) => false,
-            // It concerns no move of this cluster, and so has no epoch.
+            // A lapse concerns no move of this cluster, and so has no epoch.
             Step::Lapse { .. } => return true,
             Step::HoldWayBack(_) => phase.at_rest() == Leading,
             Step::Witnessed(_) => self.is_standby && phase.is_under_way(),
@@ -601,12 +612,14 @@ impl MoveState {
     pub(crate) fn enter(&mut self, phase: Phase, revision: Revision, reason: &str) {
         let before = std::mem::replace(&mut self.phase, phase);
         self.epoch += 1;
-        if before.is_under_way() && before.source_leads() != phase.source_leads() {
+        let is_handover = before.is_under_way() && before.source_leads() != phase.source_leads();
+        if is_handover {
             self.handovers += 1;
             self.handed_over_at = revision;
             self.forced_at = None;
         }
-        if before.at_rest() != phase.at_rest() || phase == Phase::Copying {
+        let begins_stage = before.at_rest() != phase.at_rest() || phase == Phase::Copying;
+        if begins_stage {
             self.stage = self.epoch;
             self.order = None;
             self.refusal = reason.to_owned();
@@ -647,6 +660,7 @@ impl MoveChange {
         Some(MoveChange { epoch: self.epoch, standby: self.standby, step: Step::Leases(leases) })
     }
 
+    /// The format level that this change needs.
     pub(crate) fn level(&self) -> Level {
         match self.step {
             Step::ForceStale { .. }

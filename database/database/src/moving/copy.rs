@@ -10,6 +10,10 @@
 //! A copy may take longer than the source keeps its history. So a watch is opened before the
 //! snapshot, and its revisions wait on disk, in a *spool*, until the snapshot is copied. A *unit*
 //! of time is one election timeout.
+//!
+//! The methods here belong to a `Leader`, which acts for one *stage* of the move, and fails with
+//! `Outdated` once that is over (`leader.rs`). A new stage begins, for example, when a copy begins
+//! or becomes stale. An attempt that causes this itself goes on by raising its own `stage`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +29,7 @@ use super::operations::by_revision;
 use super::upkeep::lease_steps;
 use crate::auth::auth_of;
 use crate::held_keys_of;
-use crate::move_state::{Phase, Step, UNKNOWN_TTL};
+use crate::move_state::{MoveState, Phase, Step, UNKNOWN_TTL};
 
 /// The topic of the note that shows the operator the progress of the copy, or its error.
 const TOPIC: &str = "copy";
@@ -53,7 +57,16 @@ struct Origin {
     witness: Option<Revision>,
 }
 
-/// Runs until it is dropped.
+/// The last revision of a copy that goes on with another snapshot. That snapshot must have the same
+/// changes for it, or it is of another history.
+struct UncheckedRevision {
+    revision: Revision,
+    /// The snapshot's changes of that revision, as far as they were read.
+    changes: Vec<KeyChange>,
+}
+
+/// Runs three loops until it is dropped: one attempts the copy, with a rest after each attempt, and
+/// two follow the source's status and its users.
 pub(super) async fn run(host: &impl Host) {
     let unit = host.config().unit;
     let leader = || Leader { host, stage: host.progress().state.stage };
@@ -183,6 +196,7 @@ impl<H: Host> Leader<'_, H> {
             return Err(MoveError::Obstacle(text.to_owned()));
         }
 
+        // The old copy may be given up only if the source is known to have all that it has.
         self.check_copy_is_spare().await?;
         // The old copy is saved before the download, so that a failure spares the source a
         // snapshot.
@@ -238,32 +252,44 @@ impl<H: Host> Leader<'_, H> {
         let can_go_on =
             own.state.phase == Phase::Copying && own.state.next_page.is_none() && compacted <= own.revision;
         if !can_go_on {
-            let Origin { id, is_standby, status, witness } = origin;
-            let SourceStatus { cluster_id, term, .. } = status;
-            if own.state.is_standby && own.state.phase == Phase::Copying && own.state.is_whole() {
-                // Only a stale copy stands still, so that it can be saved.
-                self.commit(&[Step::Overtaken { compacted }]).await?;
-                // That step has begun a new stage, in which this attempt goes on.
-                self.stage += 1;
-            }
-            self.save_copy().await?;
-
-            let users = std::mem::take(&mut snapshot.users);
-            self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
-            // `Begin` has started a new stage too.
-            self.stage += 1;
-            if witness.is_some() {
-                self.note_witness(witness).await;
-            }
-
-            // The leases of etcd are read later, one by one, in case that an id is used again
-            // meanwhile.
-            if !is_standby {
-                snapshot.leases.clear();
-            }
-            self.commit(&lease_steps(&BTreeMap::new(), &snapshot.leases)).await?;
+            self.begin_copy(&own.state, origin, &mut snapshot).await?;
         }
         self.import(snapshot).await
+    }
+
+    /// Empties this cluster's store, and gives it the users and the leases of a snapshot. `state`
+    /// is the move's state before that.
+    async fn begin_copy<S>(
+        &mut self,
+        state: &MoveState,
+        origin: Origin,
+        snapshot: &mut Snapshot<S>,
+    ) -> Result<(), MoveError> {
+        let Origin { id, is_standby, status, witness } = origin;
+        let SourceStatus { cluster_id, term, .. } = status;
+        let compacted = snapshot.compacted;
+        if state.is_standby && state.phase == Phase::Copying && state.is_whole() {
+            // Only a stale copy stands still, so that it can be saved.
+            self.commit(&[Step::Overtaken { compacted }]).await?;
+            // That step has begun a new stage, in which this attempt goes on.
+            self.stage += 1;
+        }
+        self.save_copy().await?;
+
+        let users = std::mem::take(&mut snapshot.users);
+        self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
+        // `Begin` has started a new stage too.
+        self.stage += 1;
+        if witness.is_some() {
+            self.note_witness(witness).await;
+        }
+
+        // The leases of etcd are read later, one by one, in case that an id is used again
+        // meanwhile.
+        if !is_standby {
+            snapshot.leases.clear();
+        }
+        self.commit(&lease_steps(&BTreeMap::new(), &snapshot.leases)).await
     }
 
     /// Applies the revisions of a spool, until the rest takes only a moment, because a busy source
@@ -272,13 +298,13 @@ impl<H: Host> Leader<'_, H> {
         loop {
             let began = self.host.now();
             let changes = spool.pop().await?;
-            let own = self.progress()?.revision;
-            if changes.first().is_none_or(|change| change.kv.mod_revision > own + 1) {
+            let copied = self.progress()?.revision;
+            if changes.first().is_none_or(|change| change.kv.mod_revision > copied + 1) {
                 return Ok(());
             }
             // The snapshot may be of another history than the spool.
-            if changes[0].kv.mod_revision <= own {
-                self.check_overlap(own, &changes)?;
+            if changes[0].kv.mod_revision <= copied {
+                self.check_overlap(copied, &changes)?;
             }
             self.mirror(&changes).await?;
             if spool.is_drained() && self.host.now().since(began) <= self.host.config().unit {
@@ -316,34 +342,22 @@ impl<H: Host> Leader<'_, H> {
         let mut bytes = 0;
         let mut noted_at = self.host.now();
         let mut leases = BTreeSet::from_iter(snapshot.leases.keys().copied());
-        // A copy that goes on from an earlier snapshot must find its last revision in this one.
-        // `unchecked` is that revision until it is compared, and `overlap` collects its changes.
-        let mut unchecked = if next_page.is_none() { Some(self.progress()?.revision) } else { None };
-        let mut overlap = Vec::new();
+        // If the base is complete already, the copy goes on from an earlier snapshot.
+        let mut unchecked = match next_page {
+            Some(_) => None,
+            None => Some(UncheckedRevision { revision: self.progress()?.revision, changes: Vec::new() }),
+        };
         loop {
             let changes = snapshot.history.next().await?;
-            if let Some(own) = unchecked {
-                let is_overlap = |it: &&KeyChange| it.kv.mod_revision == own && !it.kv.key.is_empty();
-                overlap.extend(changes.iter().filter(is_overlap).cloned());
-                let has_passed = changes.last().is_none_or(|change| change.kv.mod_revision > own);
-                if has_passed {
-                    unchecked = None;
-                    self.check_overlap(own, &overlap)?;
-                }
+            if let Some(last) = unchecked.take() {
+                unchecked = self.check_once_passed(last, &changes)?;
             }
 
             let base_length = changes.partition_point(|change| change.kv.mod_revision <= snapshot.compacted);
             let (base, later) = changes.split_at(base_length);
-            if !base.is_empty()
-                && let Some(page) = next_page
-            {
-                self.add_base(page, base.to_vec(), &mut leases).await?;
-                next_page = Some(page + 1);
-            }
-            let has_base_ended = base.is_empty() || !later.is_empty();
-            if has_base_ended && let Some(page) = next_page {
-                next_page = None;
-                self.commit(&[Step::Base { page, changes: Vec::new() }]).await?;
+            if let Some(page) = next_page {
+                let has_base_ended = base.is_empty() || !later.is_empty();
+                next_page = self.continue_base(page, base, has_base_ended, &mut leases).await?;
             }
             if changes.is_empty() {
                 return Ok(());
@@ -358,6 +372,45 @@ impl<H: Host> Leader<'_, H> {
                 noted_at = self.host.now();
             }
         }
+    }
+
+    /// Collects the changes of the `last` revision from the next `changes` of a snapshot. Once the
+    /// snapshot has passed that revision, it compares them with the copy's, and returns `None`.
+    fn check_once_passed(
+        &self,
+        mut last: UncheckedRevision,
+        changes: &[KeyChange],
+    ) -> Result<Option<UncheckedRevision>, MoveError> {
+        let revision = last.revision;
+        // A change without a key only stands for a restore that has raised the revision.
+        let is_wanted = |it: &&KeyChange| it.kv.mod_revision == revision && !it.kv.key.is_empty();
+        last.changes.extend(changes.iter().filter(is_wanted).cloned());
+        let has_passed = changes.last().is_none_or(|change| change.kv.mod_revision > revision);
+        if !has_passed {
+            return Ok(Some(last));
+        }
+        self.check_overlap(revision, &last.changes)?;
+        Ok(None)
+    }
+
+    /// Adds `changes`, if there are any, to the base as the page with the number `page`. If the
+    /// base `has_ended`, an empty page closes it. Returns the number of its next page otherwise.
+    async fn continue_base(
+        &self,
+        mut page: u32,
+        changes: &[KeyChange],
+        has_ended: bool,
+        leases: &mut BTreeSet<LeaseId>,
+    ) -> Result<Option<u32>, MoveError> {
+        if !changes.is_empty() {
+            self.add_base(page, changes.to_vec(), leases).await?;
+            page += 1;
+        }
+        if !has_ended {
+            return Ok(Some(page));
+        }
+        self.commit(&[Step::Base { page, changes: Vec::new() }]).await?;
+        Ok(None)
     }
 
     /// Adds a page to the base. It first creates the leases that the page names and that are not

@@ -1,9 +1,12 @@
 //! The *feed*: the leader watches all keys of the source, and repeats each of its revisions in this
 //! cluster as one entry.
 //!
-//! A watch begins with the copy's newest revision. That overlap shows whether the source still has
-//! the same history (`parting.rs`). A watch that stays silent although the source has new revisions
-//! is replaced. A *unit* of time is one election timeout.
+//! The *copy* is this cluster's store. A watch begins with the copy's newest revision. That overlap
+//! shows whether the source still has the same history (`parting.rs`). A watch that stays silent
+//! although the source has new revisions is replaced.
+//!
+//! A *note* shows the operator a problem under a topic, such as "feed", and an empty text clears
+//! it. A *unit* of time is one election timeout.
 
 use futures_util::FutureExt as _;
 use synod_storage::mvcc::{
@@ -47,6 +50,15 @@ pub(super) fn fill_batch(changes: &mut Vec<KeyChange>, watch: &mut impl Changes)
 
 /// A watch was given up because nothing has arrived, for this reason.
 struct Stalled(MoveError);
+
+/// Where a watch begins.
+#[derive(PartialEq)]
+enum WatchStart {
+    /// At a revision that the copy has. The watch's changes in it are compared with the copy's.
+    Overlapping,
+    /// Right after the copy's newest revision, so there is nothing to compare.
+    AfterCopy,
+}
 
 impl<H: Host> Leader<'_, H> {
     /// Follows the source, and replaces watches that stall. It returns at an error, or when the
@@ -104,9 +116,10 @@ impl<H: Host> Leader<'_, H> {
 
     /// Follows a watch that begins with the copy's newest revision, or else right after it.
     async fn follow_watch(&self, patience: u32) -> Result<Stalled, MoveError> {
-        // etcd may omit deletions at its compacted revision, so the first one must not be needed.
+        // etcd may omit the deletions at its compacted revision. So the watch begins at a revision
+        // whose changes the copy already has.
         let newest = self.progress()?.revision;
-        match self.follow_from(newest, true, patience).await {
+        match self.follow_from(newest, WatchStart::Overlapping, patience).await {
             // A damaged primary that has given up lost keys refuses watches up to that revision,
             // without a compaction. The copy is from a snapshot of that very revision, so it can go
             // on right after it.
@@ -117,18 +130,17 @@ impl<H: Host> Leader<'_, H> {
                     && !self.source().is_compacted(newest).await? =>
             {
                 self.check_copy_is_spare().await?;
-                self.follow_from(compacted, false, patience).await
+                self.follow_from(compacted, WatchStart::AfterCopy, patience).await
             }
             result => result,
         }
     }
 
-    /// Follows a watch from the revision `first`. With `is_unchecked`, the copy has that revision,
-    /// and the watch's changes in it are compared with the copy's.
+    /// Follows a watch from the revision `first`, until it stalls or fails.
     async fn follow_from(
         &self,
         first: Revision,
-        mut is_unchecked: bool,
+        start: WatchStart,
         patience: u32,
     ) -> Result<Stalled, MoveError> {
         let mut watch = self.source().watch(first).await?;
@@ -139,29 +151,30 @@ impl<H: Host> Leader<'_, H> {
         let at_once = watch.next().map(Some);
         let moment = self.host.sleep(self.host.config().unit / 10).map(|()| None);
         let mut first_changes = race(at_once, moment).await.transpose()?;
+        // A higher patience means that the last watch has brought no revision, so its note stays.
         if patience == 1 {
             self.note("feed", String::new()).await;
         }
 
+        let mut must_check_overlap = start == WatchStart::Overlapping;
         loop {
-            let next = match first_changes.take() {
-                Some(changes) => Ok(changes),
-                None => self.next_changes(&mut watch, patience).await?,
-            };
-            let mut changes = match next {
-                Ok(changes) => changes,
-                Err(stalled) => return Ok(stalled),
+            let mut changes = match first_changes.take() {
+                Some(changes) => changes,
+                None => match self.next_changes(&mut watch, patience).await? {
+                    Ok(changes) => changes,
+                    Err(stalled) => return Ok(stalled),
+                },
             };
             fill_batch(&mut changes, &mut watch)?;
 
-            if is_unchecked {
+            if must_check_overlap {
+                must_check_overlap = false;
                 self.check_overlap(first, &changes)?;
-            }
-            self.mirror(&changes).await?;
-            if is_unchecked {
-                is_unchecked = false;
+                self.mirror(&changes).await?;
                 // The source has shown the same history, so any note that it has parted goes.
                 self.note(HISTORY_TOPIC, String::new()).await;
+            } else {
+                self.mirror(&changes).await?;
             }
             if self.progress()?.revision > first {
                 self.note("feed", String::new()).await;
@@ -182,6 +195,7 @@ impl<H: Host> Leader<'_, H> {
                 Ok(changes) => return changes.map(Ok),
                 Err(error) if !error.is_transient() => return Err(error),
                 Err(error) if watch.received_bytes() == before => return Ok(Err(Stalled(error))),
+                // Bytes have arrived meanwhile, so the watch is only slow.
                 Err(_) => {}
             }
         }
@@ -194,6 +208,7 @@ impl<H: Host> Leader<'_, H> {
         loop {
             self.host.sleep(unit).await;
             match self.source_revision().await.map(|found| found - self.host.progress().revision) {
+                // The source has no revision that the copy lacks, so the silence is right.
                 Ok(..=0) => self.note("feed", String::new()).await,
                 Ok(behind) => {
                     let units = 2 * patience + (behind / REVISIONS_PER_UNIT).min(BEHIND_UNITS_MAX) as u32;

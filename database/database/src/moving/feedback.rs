@@ -4,6 +4,15 @@
 //! transactions. Its leases are renewed until this cluster has ended them. The source of a standby
 //! is a fenced primary, which gets the same steps with which a copy repeats revisions. A *unit* of
 //! time is one election timeout.
+//!
+//! `Feedback::begin` finds out what the source has. Each `round` then gives it the newer revisions,
+//! and *settles* it: the source gets the compaction and the leases, which make no revisions.
+//! `during` makes rounds while other work runs. A *hold* makes this cluster retain the compacted
+//! revisions that the source still lacks.
+//!
+//! The *epoch* of a move rises with each new phase, and each fence names its epoch. A `Leader`
+//! belongs to one *stage*, which lasts until a new copy begins or the phase changes for good. Its
+//! reads and proposals fail after that.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -19,13 +28,13 @@ use synod_storage::mvcc::{
 };
 
 use super::feed::bytes_of;
-use super::host::{Host, MoveError, Source as _, propose, race, recent_progress};
+use super::host::{Host, MoveError, Progress, Source as _, SourceStatus, propose, race, recent_progress};
 use super::kept_history;
 use super::leader::Leader;
 use super::operations::{by_revision, is_large, mirror_step, operation_of, requests_for};
 use super::upkeep::{LEASE_REQUESTS_MAX, fence, lease_steps};
 use super::window::Window;
-use crate::move_state::{Fence, GUESSED_TTL, Phase, Step};
+use crate::move_state::{Fence, GUESSED_TTL, MoveState, Phase, Step};
 
 /// The most changes that are on their way to etcd, apart from the rest of the last revision.
 const WINDOW_MAX: usize = 128;
@@ -87,9 +96,10 @@ impl<H: Host> Leader<'_, H> {
         }
         let bytes_max = (events_max * KEPT_CHANGE_BYTES).min(kept_history::PAGE_BYTES);
         let mut changes = match kept_history::page(view, from, bytes_max) {
-            Err(StoreError::Compacted { .. }) => return Err(compacted(from)),
+            Err(StoreError::Compacted { .. }) => return Err(compacted_error(from)),
             page => page?,
         };
+        // It keeps `events_max` changes, and the rest of the revision that the last of them is in.
         if let Some(last) = changes.get(events_max - 1).map(|it| it.kv.mod_revision) {
             changes.retain(|it| it.kv.mod_revision <= last);
         }
@@ -110,9 +120,47 @@ impl<H: Host> Leader<'_, H> {
             for (id, ttl) in self.renew(ids).await? {
                 due.insert(id, now + Duration::from_secs(ttl.unsigned_abs()) / 8);
             }
+            // An empty text removes the operator's note about an earlier failure.
             self.note("leases", String::new()).await;
             self.host.sleep(unit / 2).await;
         }
+    }
+
+    /// Records the new cluster id of the source. An operator may have replaced the source by one
+    /// from a snapshot of this cluster, which equal hashes prove.
+    async fn accept_replaced_source(&self, status: SourceStatus, own: &Progress) -> Result<(), MoveError> {
+        // After a forced switch a primary must be fenced first, before its leases end. So if its
+        // revision is plausible, its id is taken now, and its origin is checked under the fence.
+        let is_proof_postponed = own.state.may_have_unfenced_primary()
+            && (own.compacted..=own.revision).contains(&status.revision);
+        let cluster_id = if is_proof_postponed {
+            self.commit(&[Step::Unequal]).await?;
+            status.cluster_id
+        } else {
+            self.sparingly("way back", self.prove_equality()).await?.cluster_id
+        };
+        let term = status.term;
+        if propose(self.host, self.stage, &[Step::Replace { cluster_id, term }]).await.is_err() {
+            // A member of 0.1.4 knows only this step, which keeps the higher term.
+            self.commit(&[Step::Identify { cluster_id, term }]).await?;
+        }
+        Ok(())
+    }
+
+    /// Lifts the fences at etcd. Returns its revision, and its leases with their seconds to live.
+    async fn begin_to_feed_etcd(
+        &self,
+        state: &MoveState,
+    ) -> Result<(Revision, BTreeMap<LeaseId, i64>), MoveError> {
+        let source = self.source();
+        if source.alarms().await?.contains(&fence(state, state.epoch)) {
+            // An order to finish has left this fence. In a new epoch that order can no longer
+            // succeed, and the fence is lifted.
+            self.enter(state.epoch, Phase::Leading).await?;
+        }
+        self.lift_fences().await?;
+        let leases = self.renew_all().await?;
+        Ok((source.revision().await?, leases))
     }
 }
 
@@ -128,38 +176,14 @@ impl<'l, H: Host> Feedback<'l, H> {
         let status = source.status().await?;
         let own = leader.progress()?;
         if status.cluster_id != own.state.cluster_id {
-            // An operator may have replaced the source by one from a snapshot of this cluster,
-            // which equal hashes prove. But after a forced switch a primary must be fenced first,
-            // before its leases end. So if its revision is plausible (`may_be_kin`), its id is
-            // taken now, and its origin is checked under the fence.
-            let may_be_kin = own.state.may_have_unfenced_primary()
-                && (own.compacted..=own.revision).contains(&status.revision);
-            let cluster_id = if may_be_kin {
-                leader.commit(&[Step::Unequal]).await?;
-                status.cluster_id
-            } else {
-                leader.sparingly("way back", leader.prove_equality()).await?.cluster_id
-            };
-            let term = status.term;
-            if propose(host, leader.stage, &[Step::Replace { cluster_id, term }]).await.is_err() {
-                // A member of 0.1.4 knows only this step, which keeps the higher term.
-                leader.commit(&[Step::Identify { cluster_id, term }]).await?;
-            }
+            leader.accept_replaced_source(status, &own).await?;
         }
 
         let state = leader.progress()?.state;
         let fenced_in = state.is_standby.then_some(state.epoch);
-        let (revision, leases) = if let Some(epoch) = fenced_in {
-            leader.begin_to_feed_primary(epoch).await?
-        } else {
-            if source.alarms().await?.contains(&fence(&state, state.epoch)) {
-                // An order to finish has left this fence. In a new epoch that order can no longer
-                // succeed, and the fence is lifted.
-                leader.enter(state.epoch, Phase::Leading).await?;
-            }
-            leader.lift_fences().await?;
-            let leases = leader.renew_all().await?;
-            (source.revision().await?, leases)
+        let (revision, leases) = match fenced_in {
+            Some(epoch) => leader.begin_to_feed_primary(epoch).await?,
+            None => leader.begin_to_feed_etcd(&state).await?,
         };
 
         // Afterwards this member has applied all that any leader has fed to the source so far, even
@@ -210,6 +234,7 @@ impl<'l, H: Host> Feedback<'l, H> {
             race(round, beside).await?;
             self.leader.note("way back", String::new()).await;
 
+            // The next round follows a new revision, or a quarter of a unit.
             let fed = self.revision;
             let news = async {
                 host.until(|it| it.revision > fed).await;
@@ -242,15 +267,22 @@ impl<'l, H: Host> Feedback<'l, H> {
             }
         }
 
-        if let Some(epoch) = self.fenced_in {
-            return if with_leases { self.settle_primary(epoch, &view).await } else { Ok(()) };
+        match self.fenced_in {
+            Some(epoch) if with_leases => self.settle_primary(epoch, &view).await,
+            Some(_) => Ok(()),
+            None => self.settle_etcd(&view, with_leases).await,
         }
+    }
+
+    /// Gives etcd the compaction of a view whose keys it already has, and the leases if
+    /// `with_leases`.
+    async fn settle_etcd(&mut self, view: &View<H::Reader>, with_leases: bool) -> Result<(), MoveError> {
         if view.compacted() > self.compacted {
             self.compacted = view.compacted();
             self.execute_all(vec![Operation::Compact { revision: self.compacted }]).await?;
         }
         if with_leases {
-            self.leases_set_at = host.now();
+            self.leases_set_at = self.leader.host.now();
             let own: BTreeMap<_, _> = view.leases()?.into_iter().collect();
             // Both clusters have the same keys now, so the leases that have ended here have no keys
             // there. Their revocation makes no revision.
@@ -444,7 +476,7 @@ pub(super) fn is_large_deletion(revision: &[KeyChange]) -> bool {
 }
 
 /// The error for a revision that the source still needs, and that is no longer kept.
-fn compacted(revision: Revision) -> MoveError {
+fn compacted_error(revision: Revision) -> MoveError {
     MoveError::Diverged(format!(
         "this cluster has compacted revision {revision}, which the other one still needs. Finish the move, or \
          restore the other one from a snapshot of this one"
@@ -458,7 +490,7 @@ pub(super) fn history<S: Reader>(
     events_max: usize,
 ) -> Result<Vec<KeyChange>, MoveError> {
     if from < view.compacted() {
-        return Err(compacted(from));
+        return Err(compacted_error(from));
     }
     let limits = HistoryLimits { events_max, ..HistoryLimits::default() };
     let page = view.history(&KeyRange::all(), from, false, limits)?;

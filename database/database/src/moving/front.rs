@@ -5,6 +5,10 @@
 //! A standby refuses changes instead. The member's knowledge of the phase may be old, so each
 //! answer rests on a read index, or on the entry that repeats its revision.
 //!
+//! The *copy* is what this cluster has of the source's keys. While it is incomplete or stale, reads
+//! are passed on too. A *switch* gives this cluster the lead. It then *feeds* its changes to the
+//! source, which keeps the *way back* open for a *return* of the lead.
+//!
 //! A *handover* is a completed switch or return. The hard case is a change that is on its way to
 //! the source during one. The *epoch* rises with each new phase, and a *unit* of time is one
 //! election timeout.
@@ -113,7 +117,7 @@ pub async fn change(
                 check_may_write(host)?;
             }
             if let Operation::Compact { revision } = operation {
-                spare_feed(host, &state, *revision).await;
+                delay_compaction(host, &state, *revision).await;
             }
             if !state.phase.source_leads() {
                 return Ok(None);
@@ -130,31 +134,38 @@ pub async fn change(
 
 /// Delays a compaction at `revision` for a while, if it would remove history that the cluster which
 /// follows still needs.
-async fn spare_feed(host: &impl Host, state: &MoveState, revision: Revision) {
-    let fed = async {
+async fn delay_compaction(host: &impl Host, state: &MoveState, revision: Revision) {
+    let caught_up = async {
         if state.phase.source_leads() {
             let newest = host.source().revision().await.unwrap_or_default();
             reach(host, state, revision.min(newest)).await;
-            return;
-        }
-        let revision = revision.min(host.progress().revision);
-        let is_fed = state.phase == Phase::Leading && state.equal.is_some();
-        if !is_fed {
-            return;
-        }
-        loop {
-            match host.source().revision().await {
-                Ok(found) if found >= revision => return,
-                // A source that is down would delay every compaction. There is no need to wait if
-                // its history is retained anyway.
-                Err(_) if is_way_back_held(host, state) => return,
-                _ => host.sleep(host.config().pause()).await,
-            }
+        } else {
+            await_feed(host, state, revision).await;
         }
     };
-    race(fed, host.sleep(host.config().quiet_time() + host.config().unit / 2)).await;
+    race(caught_up, host.sleep(host.config().quiet_time() + host.config().unit / 2)).await;
 }
 
+/// Waits until the source has this cluster's changes up to `revision`, if they are fed to it.
+async fn await_feed(host: &impl Host, state: &MoveState, revision: Revision) {
+    let revision = revision.min(host.progress().revision);
+    // `equal` is `None` whenever the two clusters may differ.
+    let is_fed = state.phase == Phase::Leading && state.equal.is_some();
+    if !is_fed {
+        return;
+    }
+    loop {
+        match host.source().revision().await {
+            Ok(found) if found >= revision => return,
+            // A source that is down would delay every compaction. There is no need to wait if its
+            // history is retained anyway.
+            Err(_) if is_way_back_held(host, state) => return,
+            _ => host.sleep(host.config().pause()).await,
+        }
+    }
+}
+
+/// Whether this cluster has a witness of its own move that retains the history for a return.
 fn is_way_back_held(host: &impl Host, state: &MoveState) -> bool {
     let own = host.view().and_then(|view| witness::find(&*view, state.id));
     own.is_ok_and(|own| own.is_some_and(|it| it.holds_history))
@@ -185,16 +196,8 @@ async fn pass_on(
     if let Ok(executed) = &result
         && has_made_revision(&executed.outcome)
     {
-        if !sent.phase.passes_reads_on() {
-            match check_not_behind(host, &own, executed.revision - 1).await {
-                // The copy is stale now, so later reads go to the source, which has the change.
-                Ok(()) | Err(MoveError::Parted(_)) => {}
-                Err(error) => return Err(MoveError::Unavailable(error.to_string())),
-            }
-        }
-        // Before the next handover, the copy can have this revision only from the source.
-        let state = reach(host, &sent, executed.revision).await.state;
-        if state.handovers == sent.handovers && !state.phase.passes_reads_on() {
+        let is_copied = await_copy(host, &own, executed.revision).await?;
+        if is_copied {
             return result;
         }
     }
@@ -205,13 +208,30 @@ async fn pass_on(
     if let Ok(executed) = &result {
         repeat_here(host, &sent, operation, origin, executed).await?;
     }
-    if host.progress().state.handovers == sent.handovers
-        || host.config().flaw == Some(MoveFlaw::TrustsLateAnswers)
-    {
+    let is_late = host.progress().state.handovers != sent.handovers;
+    if !is_late || host.config().flaw == Some(MoveFlaw::TrustsLateAnswers) {
         return result;
     }
     let executed = result.map_err(|_| MoveError::Outdated)?;
     judge_late_answer(host, &sent, operation, executed)
+}
+
+/// Waits for a `revision` that the source has made for a request. `own` is this member's progress
+/// when it sent the request. Returns whether the copy has got that revision from the source.
+async fn await_copy(host: &impl Host, own: &Progress, revision: Revision) -> Result<bool, MoveError> {
+    let sent = &own.state;
+    if !sent.phase.passes_reads_on() {
+        // Just before this change, the source must have had all revisions that the copy had.
+        match check_not_behind(host, own, revision - 1).await {
+            // After a parting the copy is stale, so later reads go to the source, which has the
+            // change.
+            Ok(()) | Err(MoveError::Parted(_)) => {}
+            Err(error) => return Err(MoveError::Unavailable(error.to_string())),
+        }
+    }
+    // Before the next handover, the copy can have this revision only from the source.
+    let state = reach(host, sent, revision).await.state;
+    Ok(state.handovers == sent.handovers && !state.phase.passes_reads_on())
 }
 
 /// Decides about a change that the source has made, if there has been a handover since the state in
@@ -235,10 +255,10 @@ fn judge_late_answer(
         (_, outcome) => has_made_revision(outcome),
     };
 
-    let is_next = state.handovers == sent.handovers + 1;
-    if is_next && is_kept && executed.revision <= state.handed_over_at {
+    let is_one_handover_later = state.handovers == sent.handovers + 1;
+    if is_one_handover_later && is_kept && executed.revision <= state.handed_over_at {
         Ok(executed)
-    } else if is_next && state.phase != Phase::Returning {
+    } else if is_one_handover_later && state.phase != Phase::Returning {
         // A return that begins from now on finds the stray change, and is refused.
         Err(MoveError::Outdated)
     } else {
@@ -376,6 +396,7 @@ pub async fn await_users(host: &impl Host) -> Result<(), MoveError> {
         if !own.state.is_standby
             && let Some(found) = host.source().users_version().await?
         {
+            // The revisions of users begin at 1, whereas `users_revision` may still be 0.
             let has_users = |state: &MoveState| state.users_revision.max(1) >= found.revision;
             let state = host.until(|it| has_users(&it.state) || it.state.parting().is_some()).await.state;
             if found.enabled

@@ -3,6 +3,13 @@
 //! In a *switch* the leader fences the source, takes its last changes, and lets this cluster lead.
 //! Afterwards it *feeds* its changes to the source, until a *return* lets the source lead again, or
 //! the move is finished. Clients wait during a switch or a return, so all slow work is done before.
+//! The feed and the return together are the *way back*.
+//!
+//! ```text
+//! a switch:  Following -> Switching -> Leading
+//! a return:  Leading   -> Returning -> Following
+//! ```
+//! The move is *at rest* in every phase but the two in the middle, which last for one attempt.
 //!
 //! An attempt that fails or takes too long is abandoned, and so is one that another leader has
 //! begun. The order stays in the log until it has succeeded or is refused. The *epoch* rises with
@@ -45,7 +52,9 @@ impl<H: Host> Leader<'_, H> {
         loop {
             self.abandon().await?;
             let order = self.next_order().await;
-            let Err(error) = race(self.switch(order), self.replaced(order)).await else { return Ok(()) };
+            let Err(error) = race(self.switch(order), self.fail_when_replaced(order)).await else {
+                return Ok(());
+            };
 
             self.abandon().await?;
             // `follow_status` would lift the fence too, but clients are waiting.
@@ -64,20 +73,20 @@ impl<H: Host> Leader<'_, H> {
             self.abandon().await?;
             self.hold_history_since_switch().await?;
 
-            let finishes = async {
+            let awaits_finish = async {
                 self.host.until(|it| it.state.order.is_some_and(|order| order.to == Phase::Finished)).await;
                 FeedEnd::OrderedToFinish
             };
-            let returns =
+            let goes_back =
                 async { FeedEnd::WentBack(race(self.go_back(), self.refuse_while_losing_ground()).await) };
             // This future never ends, so it cannot win the race below.
-            let forgets = async {
+            let forgets_failures = async {
                 // The failures of an order that was refused do not count against the next one.
                 self.host.until(|it| it.state.order.is_none()).await;
                 failed_at = None;
                 std::future::pending().await
             };
-            let result = match race(finishes, race(forgets, returns)).await {
+            let result = match race(awaits_finish, race(forgets_failures, goes_back)).await {
                 FeedEnd::OrderedToFinish => self.finish().await,
                 FeedEnd::WentBack(result) => result,
             };
@@ -98,19 +107,19 @@ impl<H: Host> Leader<'_, H> {
     async fn refuse_while_losing_ground(&self) -> Result<(), MoveError> {
         loop {
             let order = self.next_order().await;
-            let before = self.progress()?.revision;
+            let own_start = self.progress()?.revision;
             let start = self.source().revision().await;
             self.host.sleep(self.host.config().unit * RETRY_UNITS).await;
             let end = self.source().revision().await;
             let own = self.progress()?;
             let (Ok(start), Ok(end)) = (start, end) else { continue };
 
-            let made = own.revision - before;
+            let made = own.revision - own_start;
             let fed = end - start;
             // The source has worked, but more slowly than this cluster, and has not even reached
             // where this cluster was at the start. After a mere pause it would have passed that
             // point.
-            let is_losing_ground = fed > 0 && made > fed && end < before;
+            let is_losing_ground = fed > 0 && made > fed && end < own_start;
             let is_still_waiting = own.state.order == Some(order) && own.state.phase == Phase::Leading;
             if is_losing_ground && is_still_waiting {
                 let text = format!(
@@ -128,7 +137,7 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// Fails as outdated as soon as this order no longer stands.
-    async fn replaced(&self, order: Order) -> Result<(), MoveError> {
+    async fn fail_when_replaced(&self, order: Order) -> Result<(), MoveError> {
         self.host.until(|it| it.state.order != Some(order)).await;
         Err(MoveError::Outdated)
     }
@@ -169,7 +178,10 @@ impl<H: Host> Leader<'_, H> {
             matches!(error, MoveError::Obstacle(_) | MoveError::Diverged(_) | MoveError::Parted(_));
         if state.order != Some(order) {
             *failed_at = None;
-        } else if is_final || now.since(*failed_at.get_or_insert(now)) > unit * RETRY_UNITS {
+            return Ok(());
+        }
+        let first_failure = *failed_at.get_or_insert(now);
+        if is_final || now.since(first_failure) > unit * RETRY_UNITS {
             *failed_at = None;
             propose(self.host, state.epoch, &[Step::Refuse(error.to_string())]).await?;
         } else {
@@ -276,17 +288,18 @@ impl<H: Host> Leader<'_, H> {
         epoch: u32,
         mut leases: BTreeMap<LeaseId, i64>,
     ) -> Result<(), MoveError> {
+        // This planted bug takes the last changes before the fence, instead of under it.
         let is_hasty = self.has(MoveFlaw::RevisionBeforeFence);
         if is_hasty {
             self.catch_up().await?;
         }
         self.source().set_fence(fence, true).await?;
 
-        let is_fenced = self.check_fence();
+        let fence_check = self.check_fence();
         let last_leases = self.reread_leases(&mut leases);
         let last_keys = async { if is_hasty { Ok(()) } else { self.catch_up().await } };
         let ((), (), (), have_users_changed) =
-            try_join4(is_fenced, last_leases, last_keys, self.have_users_changed()).await?;
+            try_join4(fence_check, last_leases, last_keys, self.have_users_changed()).await?;
         if have_users_changed == Some(true) {
             return Err(MoveError::Unavailable("etcd's users have changed during the switch".to_owned()));
         }
@@ -353,27 +366,38 @@ impl<H: Host> Leader<'_, H> {
                 feedback.renewal_time = host.now().since(began);
             }
 
-            // The rounds get shorter as long as the source is the faster one. The return begins
-            // when they are short and no longer shrink.
-            let mut last_round = Duration::MAX;
-            let since = host.now();
-            while let state = self.progress()?.state
-                && state.order.is_some()
-            {
-                let began = host.now();
-                feedback.round(true).await?;
-                let took = host.now().since(began);
-                let has_stopped_shrinking = took >= last_round;
-                if has_stopped_shrinking && took < host.config().unit {
-                    return Ok(feedback);
-                }
-                last_round = took;
-                if began.since(since) > host.config().unit * APPROACH_UNITS {
-                    let text = format!("{} does not catch up; try again under less load", self.name());
-                    propose(host, state.epoch, &[Step::Refuse(text)]).await?;
-                }
+            let is_close = self.feed_until_close(&mut feedback).await?;
+            if is_close {
+                return Ok(feedback);
             }
         }
+    }
+
+    /// Feeds the source in *rounds*, each with the revisions that it lacks. The rounds get shorter
+    /// as long as the source is the faster one. Returns `true` when they are short and no longer
+    /// shrink, and `false` when there is no order any more. It refuses the order if the source
+    /// takes too long to come close.
+    async fn feed_until_close(&self, feedback: &mut Feedback<'_, H>) -> Result<bool, MoveError> {
+        let host = self.host;
+        let mut last_round = Duration::MAX;
+        let approach_began = host.now();
+        while let state = self.progress()?.state
+            && state.order.is_some()
+        {
+            let round_began = host.now();
+            feedback.round(true).await?;
+            let took = host.now().since(round_began);
+            let has_stopped_shrinking = took >= last_round;
+            if has_stopped_shrinking && took < host.config().unit {
+                return Ok(true);
+            }
+            last_round = took;
+            if round_began.since(approach_began) > host.config().unit * APPROACH_UNITS {
+                let text = format!("{} does not catch up; try again under less load", self.name());
+                propose(host, state.epoch, &[Step::Refuse(text)]).await?;
+            }
+        }
+        Ok(false)
     }
 
     /// Feeds the source until its hash shows that it is equal.
@@ -411,9 +435,11 @@ impl<H: Host> Leader<'_, H> {
             self.renew_all().await?
         };
         let own = self.own_leases()?;
-        // Both clusters must have the same leases, and none may be shorter at etcd. A lease that
-        // etcd lacks is `None`, which is below any time.
-        let is_wrong = |id: &&LeaseId| own.get(id).is_none_or(|ttl| theirs.get(id) < Some(ttl));
+        // Both clusters must have the same leases, and none may be shorter at etcd.
+        let is_wrong = |id: &&LeaseId| match (own.get(id), theirs.get(id)) {
+            (Some(own_ttl), Some(their_ttl)) => their_ttl < own_ttl,
+            _ => true,
+        };
         if let Some(id) = own.keys().chain(theirs.keys()).find(is_wrong) {
             return Err(MoveError::Unavailable(format!("lease {id:x} is not the same in etcd and Synod")));
         }

@@ -1,6 +1,11 @@
 //! What a [move](super) needs from its driver: time, this member ([`Host`]), and the other cluster
 //! ([`Source`]). The server and the laboratory implement these traits. The file ends with the
 //! helpers through which the rest of the module races futures and proposes steps.
+//!
+//! The *copy* is what this cluster has of the source. A *step* is a log entry that changes the copy
+//! or the state of the move. It names the *epoch* in which it was decided, a number that rises with
+//! each new phase, so that the log can refuse a late one. A standby also sends steps to its
+//! primary, in an `Exchange`.
 
 #![allow(async_fn_in_trait, reason = "each driver knows whether its own futures are `Send`")]
 
@@ -439,10 +444,10 @@ pub(super) fn changes_of(standby: Option<u32>, epoch: u32, steps: &[Step]) -> Ve
 /// Fails with the first of the replies that shows that its step has not taken effect.
 pub(super) fn check_replies(steps: &[Step], replies: Vec<Reply>) -> Result<(), MoveError> {
     for (step, reply) in steps.iter().zip(replies) {
+        // A `Mirror` repeats a revision of the source, which the store must have afterwards.
         let expected = if let Step::Mirror { revision, .. } = step { *revision } else { 0 };
-        // An error that is not returned here means that the store cannot repeat the step. `found`
-        // is the reason.
-        let found = match reply {
+        // The arms that give a reason are those in which the store cannot repeat the step.
+        let reason = match reply {
             Reply::Completed => continue,
             Reply::Applied { revision, outcome: Ok(_) } if revision >= expected => continue,
             Reply::Applied { outcome: Ok(_), .. } => "it deletes only keys that the copy lacks".to_owned(),
@@ -460,8 +465,9 @@ pub(super) fn check_replies(steps: &[Step], replies: Vec<Reply>) -> Result<(), M
                 return Err(MoveError::Unavailable(format!("an entry of Synod's log has failed: {reply:?}")));
             }
         };
+        // This entry is made only for its text.
         let change = MoveChange { epoch: 0, standby: None, step: step.clone() };
-        return Err(MoveError::Diverged(format!("Synod cannot {change:?}: {found}")));
+        return Err(MoveError::Diverged(format!("Synod cannot {change:?}: {reason}")));
     }
     Ok(())
 }

@@ -9,6 +9,9 @@
 //! After a switch, this cluster sends its changes to the source, so that the source can lead again.
 //! This is the *way back*. The same kind of hold keeps what the source lacks, so the way back
 //! outlasts a source that is down or slow while clients compact.
+//!
+//! The history may have a gap in its revisions. A *forced return* makes one: the fenced primary
+//! begins to lead without its standby, and skips revisions. No page reaches across such a gap.
 
 use std::time::Duration;
 
@@ -112,7 +115,8 @@ pub(super) fn page<S: Reader>(
         let encoded = view.copy_page(&Span::ALL, &cursor, until, bytes_max)?;
         let page = CopyPage::of(&encoded)?;
         changes.extend(page.changes());
-        if page.next == cursor {
+        let is_at_end = page.next == cursor;
+        if is_at_end {
             break;
         }
         cursor = page.next;
@@ -124,8 +128,10 @@ pub(super) fn page<S: Reader>(
     }
 
     let unbroken = unbroken_length(from, &changes);
-    // The revisions from `from` on do not exist, unless the store is only still writing them.
-    if unbroken == 0 && (!changes.is_empty() || cursor.complete_up_to() >= Some(until)) {
+    let begins_after_gap = unbroken == 0 && !changes.is_empty();
+    // If the cursor has stopped short of `until`, the store is only still writing the changes.
+    let has_none = changes.is_empty() && cursor.complete_up_to().is_some_and(|complete| complete >= until);
+    if begins_after_gap || has_none {
         return Err(StoreError::Compacted { requested: from, compacted: view.compacted() });
     }
     changes.truncate(unbroken);
@@ -187,11 +193,16 @@ impl<H: Host> Leader<'_, H> {
             return Ok(false);
         }
         self.check_overlap(first, &changes)?;
+        // An empty text removes the note that the operator sees under a topic.
         self.note(HISTORY_TOPIC, String::new()).await;
         self.note("feed", String::new()).await;
         self.mirror(&changes).await?;
+        self.follow_later_pages(primary.compacted).await
+    }
 
-        let mut compacted = primary.compacted;
+    /// Fetches pages until the copy has reached the primary's compacted revision, which may rise
+    /// meanwhile. Returns false if the primary lacks a page.
+    async fn follow_later_pages(&self, mut compacted: Revision) -> Result<bool, MoveError> {
         while let next = self.progress()?.revision + 1
             && next <= compacted
         {
@@ -201,6 +212,7 @@ impl<H: Host> Leader<'_, H> {
             let Some(changes) = primary.asked.history else { return Ok(false) };
             self.check_not_behind(primary.revision, next)?;
             if changes.is_empty() {
+                // The primary is still writing the events of a large deletion.
                 self.host.sleep(self.host.config().pause()).await;
             } else if changes[0].kv.mod_revision > next {
                 // A forced return has skipped revisions.

@@ -1,9 +1,13 @@
 //! The leader in one stage of a move, and the schedule of its tasks.
 //!
-//! The other files of this module add their work as methods of [`Leader`]. A *stage* lasts until a
-//! new copy begins or the phase changes for good. A `Leader` belongs to one stage, and afterwards
-//! its reads and proposals fail with `MoveError::Outdated`. Each task shows its error to the
-//! operator as a *note* in the replicated state, under its own topic.
+//! The other files of this module add their work as methods of [`Leader`]. Each task shows its
+//! error to the operator as a *note* in the replicated state, under its own topic.
+//!
+//! The *copy* is this cluster's copy of the source's keys. The *epoch* is a number that rises with
+//! each new phase, and every proposal names one, so that a late proposal can be refused. A *stage*
+//! is a series of epochs, and has the number of the first. It lasts until a new copy begins or the
+//! phase changes for good, which a mere attempt at a switch does not. A `Leader` belongs to one
+//! stage, and afterwards its reads and proposals fail with `MoveError::Outdated`.
 
 use std::time::Duration;
 
@@ -94,7 +98,8 @@ impl<'h, H: Host> Leader<'h, H> {
     /// Shows the result of a task, and stops following a source that has diverged.
     pub async fn report(&self, topic: &str, result: Result<(), MoveError>) {
         let MoveState { phase, equal, .. } = *self.host.progress().state;
-        if matches!(result, Err(MoveError::Diverged(_))) && !phase.source_leads() && equal.is_some() {
+        let were_hashes_equal = equal.is_some();
+        if matches!(result, Err(MoveError::Diverged(_))) && !phase.source_leads() && were_hashes_equal {
             // The source has changed by itself while this cluster leads. Its feed may seem to work
             // again, but only a hash can show that all is well.
             let _ = self.commit(&[Step::Unequal]).await;

@@ -64,6 +64,8 @@ mod upkeep;
 mod window;
 pub(crate) mod witness;
 
+use std::time::Duration;
+
 use futures_util::future::{join, join3, join5};
 
 use self::host::race;
@@ -90,51 +92,60 @@ pub async fn lead(host: &impl Host) {
         let state = host.progress().state;
         let leader = Leader { host, stage: state.stage };
         let unit = host.config().unit;
-        // These futures run only in the arms below that join them. The texts are the topics under
-        // which each task shows its errors to the operator.
-        let compare =
-            leader.repeat("comparison", unit, || leader.sparingly("comparison", leader.compare_if_due()));
-        let status = leader.repeat("status", unit, || leader.follow_status());
-        let work = async {
-            match state.phase.at_rest() {
-                Phase::Following => {
-                    let feed = leader.repeat("feed", unit / 10, || leader.feed());
-                    let leases = leader.repeat("leases", unit * 2, || leader.follow_leases_and_compactions());
-                    let users = leader
-                        .repeat("users", unit, || leader.sparingly("users", leader.follow_users(false)));
-                    let orders = leader.repeat("order", unit / 10, || leader.switch_on_order());
-                    let pace = leader.repeat("pace", unit, || leader.keep_pace());
-                    join3(feed, pace, join5(status, leases, users, compare, orders)).await;
-                }
-                Phase::Leading => {
-                    let feed = leader.repeat("way back", unit / 10, || leader.feed_back_until_order());
-                    let leases = async {
-                        // A fenced primary ends no leases.
-                        if !state.is_standby {
-                            leader.repeat("leases", unit / 10, || leader.renew_leases_for_ever()).await;
-                        }
-                    };
-                    let rival = leader.repeat(RIVAL_TOPIC, unit, || leader.look_for_rival());
-                    join5(feed, status, leases, compare, rival).await;
-                }
-                _ => Box::pin(copy::run(host)).await,
-            }
-        };
-
         if state.phase == Phase::Finished {
             join(leader.fence_lost_primary(), leader.show_life()).await;
             return;
         }
 
+        // A switch or a return that is under way has the tasks of the phase from which it began.
+        let work = async {
+            match state.phase.at_rest() {
+                Phase::Following => run_following_tasks(&leader, unit).await,
+                Phase::Leading => run_leading_tasks(&leader, unit, state.is_standby).await,
+                _ => Box::pin(copy::run(host)).await,
+            }
+        };
+
         // The work is dropped when its stage ends. Only `copy::run` goes on through several stages,
         // because it uses one snapshot for them.
-        let copies = |phase: Phase| phase == Phase::Idle || phase.passes_reads_on();
+        let needs_copy = |phase: Phase| phase == Phase::Idle || phase.passes_reads_on();
         let has_ended = |it: &Progress| {
-            if copies(state.phase) { !copies(it.state.phase) } else { it.state.stage != state.stage }
+            if needs_copy(state.phase) { !needs_copy(it.state.phase) } else { it.state.stage != state.stage }
         };
         let end = async {
             host.until(has_ended).await;
         };
         race(end, work).await;
     }
+}
+
+/// Runs the leader's tasks while the source makes the changes, until it is dropped. Each `repeat`
+/// gets the topic under which the task shows its errors to the operator, and the pause between two
+/// of its runs.
+async fn run_following_tasks<H: Host>(leader: &Leader<'_, H>, unit: Duration) {
+    let compare =
+        leader.repeat("comparison", unit, || leader.sparingly("comparison", leader.compare_if_due()));
+    let status = leader.repeat("status", unit, || leader.follow_status());
+    let feed = leader.repeat("feed", unit / 10, || leader.feed());
+    let leases = leader.repeat("leases", unit * 2, || leader.follow_leases_and_compactions());
+    let users = leader.repeat("users", unit, || leader.sparingly("users", leader.follow_users(false)));
+    let orders = leader.repeat("order", unit / 10, || leader.switch_on_order());
+    let pace = leader.repeat("pace", unit, || leader.keep_pace());
+    join3(feed, pace, join5(status, leases, users, compare, orders)).await;
+}
+
+/// Runs the leader's tasks while this cluster makes the changes, until it is dropped.
+async fn run_leading_tasks<H: Host>(leader: &Leader<'_, H>, unit: Duration, is_standby: bool) {
+    let compare =
+        leader.repeat("comparison", unit, || leader.sparingly("comparison", leader.compare_if_due()));
+    let status = leader.repeat("status", unit, || leader.follow_status());
+    let feed = leader.repeat("way back", unit / 10, || leader.feed_back_until_order());
+    let leases = async {
+        // A fenced primary ends no leases.
+        if !is_standby {
+            leader.repeat("leases", unit / 10, || leader.renew_leases_for_ever()).await;
+        }
+    };
+    let rival = leader.repeat(RIVAL_TOPIC, unit, || leader.look_for_rival());
+    join5(feed, status, leases, compare, rival).await;
 }

@@ -41,9 +41,12 @@ pub(super) fn requests_for<S: Reader>(changes: &[KeyChange], view: Option<&View<
         }
     }
 
-    let width = if requests.len() > TXN_OPERATIONS_MAX { NESTED_WIDTH } else { TXN_OPERATIONS_MAX };
-    while requests.len() > width {
-        requests = requests.chunks(width).map(nest).collect();
+    if requests.len() <= TXN_OPERATIONS_MAX {
+        return requests;
+    }
+    // Each round adds a level: 2,000 requests become 63 transactions, and these become 2.
+    while requests.len() > NESTED_WIDTH {
+        requests = requests.chunks(NESTED_WIDTH).map(nest).collect();
     }
     requests
 }
@@ -78,7 +81,7 @@ fn add_deletions<S: Reader>(
     out: &mut Vec<RequestOp>,
 ) {
     let delete = |range| RequestOp::Delete(DeleteRequest { range, prev_kv: false });
-    let before = match view {
+    let view = match view {
         Some(view) if run.len() > NESTED_WIDTH => view,
         _ => {
             out.extend(run.iter().map(|change| delete(KeyRange::key(change.kv.key.clone()))));
@@ -88,22 +91,25 @@ fn add_deletions<S: Reader>(
 
     let range = KeyRange { key: run[0].kv.key.clone(), end: successor(&run[run.len() - 1].kv.key) };
     let span = range.span();
+    // The keys of that range are counted as they were just before the deletions. A compacted
+    // revision can only be read from retained history.
     let revision = run[0].kv.mod_revision - 1;
     let count = RangeRequest { range, revision, count_only: true, ..RangeRequest::default() };
-    let found = if revision < before.compacted() {
-        before.count_retained(&span, revision)
+    let found = if revision < view.compacted() {
+        view.count_retained(&span, revision)
     } else {
-        before.range(&count).map(|found| found.count.unsigned_abs())
+        view.range(&count).map(|found| found.count.unsigned_abs())
     };
 
     // One range can stand for the run if it had exactly these keys before, and the revision puts no
     // key into it.
     let has_only_these = found == Ok(run.len() as u64);
-    if has_only_these && all.iter().all(|change| change.deleted || !span.contains(&change.kv.key)) {
+    let is_put_into_range = |change: &KeyChange| !change.deleted && span.contains(&change.kv.key);
+    if has_only_these && !all.iter().any(is_put_into_range) {
         out.push(delete(count.range));
         return;
     }
     for half in run.chunks(run.len().div_ceil(2)) {
-        add_deletions(half, all, view, out);
+        add_deletions(half, all, Some(view), out);
     }
 }

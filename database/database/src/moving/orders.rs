@@ -5,6 +5,10 @@
 //! result. Two forced orders are carried out by that member itself: the switch of a copy that does
 //! not follow, and the return at a fenced primary, which *overrules* the standby. A *unit* of time
 //! is one election timeout.
+//!
+//! The *epoch* of a move rises with each new phase. A proposed step names the epoch in which it was
+//! decided, and fails as `Outdated` if the move has gone on too far since. Despite its name, a
+//! `Leader` can be made at any member, which then runs the leader's checks itself.
 
 use std::sync::Arc;
 
@@ -42,30 +46,46 @@ enum Course {
 
 /// The course of an order, or what forbids it.
 fn course(state: &MoveState, order: Order) -> Result<Course, MoveError> {
+    let obstacle = |text: &str| Err(MoveError::Obstacle(text.to_owned()));
+    // A fenced cluster takes only two orders: a forced return at a primary, and a forced finish.
     let is_primary = state.was_fenced() && !state.phase.is_under_way();
-    let obstacle = match (state.phase, order.to) {
-        (_, Phase::Following) if is_primary && order.is_forced => return Ok(Course::Overrule),
-        _ if state.is_fenced() && !(order.is_forced && order.to == Phase::Finished) => FENCED.to_owned(),
-        (phase, wanted) if phase == wanted => return Ok(Course::Done),
-        (Phase::Finished, _) => "the move is finished".to_owned(),
-        _ if is_primary => "this cluster is the primary; give the --endpoints of its standby".to_owned(),
-        (_, Phase::Leading) if order.is_forced && state.may_lead_while_stale() => {
-            return Ok(Course::ForceStale);
+    if is_primary && order.is_forced && order.to == Phase::Following {
+        return Ok(Course::Overrule);
+    }
+    let is_forced_finish = order.is_forced && order.to == Phase::Finished;
+    if state.is_fenced() && !is_forced_finish {
+        return obstacle(FENCED);
+    }
+
+    if state.phase == order.to {
+        return Ok(Course::Done);
+    }
+    if state.phase == Phase::Finished {
+        return obstacle("the move is finished");
+    }
+    if is_primary {
+        return obstacle("this cluster is the primary; give the --endpoints of its standby");
+    }
+
+    let is_switch = order.to == Phase::Leading;
+    if is_switch && order.is_forced && state.may_lead_while_stale() {
+        return Ok(Course::ForceStale);
+    }
+    // Only a forced switch is possible once the source has shown another history than the copy's.
+    if is_switch
+        && !order.is_forced
+        && let Some(reason) = state.parting()
+    {
+        return obstacle(reason);
+    }
+    match state.phase {
+        Phase::Stale => obstacle(&format!("the copy is stale: {}", state.refusal)),
+        Phase::Idle | Phase::Copying => obstacle("the copy is not complete"),
+        Phase::Following if order.to == Phase::Finished => {
+            obstacle(&format!("{} still leads, so switch first", state.source_name()))
         }
-        (_, Phase::Leading)
-            if !order.is_forced
-                && let Some(reason) = state.parting() =>
-        {
-            reason.to_owned()
-        }
-        (Phase::Stale, _) => format!("the copy is stale: {}", state.refusal),
-        (Phase::Idle | Phase::Copying, _) => "the copy is not complete".to_owned(),
-        (Phase::Following, Phase::Finished) => {
-            format!("{} still leads, so switch first", state.source_name())
-        }
-        _ => return Ok(Course::ByLeader),
-    };
-    Err(MoveError::Obstacle(obstacle))
+        _ => Ok(Course::ByLeader),
+    }
 }
 
 /// The current state, once no switch or return is under way.
@@ -87,6 +107,7 @@ pub async fn order(host: &impl Host, order: Order) -> Result<(), MoveError> {
             Course::ForceStale => force_stale(host, &state).await,
             Course::Overrule => overrule(host, &state).await,
         };
+        // If the move has gone on meanwhile, the order is judged again in the new state.
         if result != Err(MoveError::Outdated) {
             return result;
         }
@@ -144,11 +165,13 @@ pub async fn fence(host: &impl Host) -> Result<(), MoveError> {
 /// Puts an order into the log, and waits until the leader has carried it out or refused it.
 async fn order_leader(host: &impl Host, state: &MoveState, order: Order) -> Result<(), MoveError> {
     propose(host, state.epoch, &[Step::Order(order)]).await?;
-    let obstacle = match host.until(|it| it.state.order != Some(order)).await.state {
-        state if state.phase.at_rest() == order.to => return await_lift(host, &state).await,
-        state if state.order.is_none() && !state.refusal.is_empty() => state.refusal.clone(),
-        _ => "another order has replaced this one".to_owned(),
-    };
+    let after = host.until(|it| it.state.order != Some(order)).await.state;
+    if after.phase.at_rest() == order.to {
+        return await_lift(host, &after).await;
+    }
+    let is_refused = after.order.is_none() && !after.refusal.is_empty();
+    let obstacle =
+        if is_refused { after.refusal.clone() } else { "another order has replaced this one".to_owned() };
     Err(MoveError::Obstacle(obstacle))
 }
 
@@ -182,6 +205,7 @@ async fn force_stale(host: &impl Host, state: &MoveState) -> Result<(), MoveErro
     leader.check_loss().await?;
     leader.check_import_has_ended().await?;
     if !state.is_whole() {
+        // The store has only a part of a new copy, so the saved copy leads in its place.
         return leader.revert().await;
     }
     match propose(host, state.epoch, &[Step::ForceStale { skipped: host.config().skipped_revisions }]).await {

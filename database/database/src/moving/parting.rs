@@ -152,9 +152,10 @@ impl<H: Host> Leader<'_, H> {
         self.inquire().await.map(drop)
     }
 
-    /// Compares the copy's last revision with the first changes of a new watch.
+    /// Compares the copy's last revision with the source's. That takes a new watch, unless there is
+    /// nothing to compare, or a sample is enough.
     async fn inquire(&self) -> Result<Inquiry, MoveError> {
-        let found = self.source_revision().await?;
+        let source_revision = self.source_revision().await?;
         let revision = self.progress()?.revision;
         if revision <= 1 {
             // Every history begins with revision 1, which has no changes to compare.
@@ -166,11 +167,20 @@ impl<H: Host> Leader<'_, H> {
             self.check_witness().await?;
             return Ok(Inquiry::Answered);
         }
+        self.compare_with_new_watch(revision, source_revision).await
+    }
 
+    /// Compares the copy's last `revision` with the first changes of a watch that begins there.
+    async fn compare_with_new_watch(
+        &self,
+        revision: Revision,
+        source_revision: Revision,
+    ) -> Result<Inquiry, MoveError> {
         // etcd may omit the deletions at its compacted revision, and then has nothing to send.
-        let may_be_silent = found <= revision && self.source().is_compacted(revision - 1).await?;
+        let may_be_silent = source_revision <= revision && self.source().is_compacted(revision - 1).await?;
         let mut watch = self.source().watch(revision).await?;
         self.check_witness().await?;
+
         let units = if may_be_silent { 1 } else { WATCH_SILENCE_UNITS };
         let mut first = self.first_changes(&mut watch, units).await;
         if first.is_none() && !may_be_silent {
@@ -179,6 +189,7 @@ impl<H: Host> Leader<'_, H> {
             first = self.first_changes(&mut watch, self.units_to_gather(revision)?).await;
         }
 
+        // With an empty list of changes, `check_overlap` fails only for a source that has parted.
         let changes = match first {
             Some(Err(MoveError::Store(StoreError::Compacted { compacted, .. }))) => {
                 self.check_not_bumped(compacted)?;
@@ -247,21 +258,22 @@ impl<H: Host> Leader<'_, H> {
             return Err(MoveError::Outdated);
         }
         let state = self.progress()?.state;
-        let is_stale_now = !state.is_standby && state.phase != Phase::Stale;
-        let is_recorded = state.parting().is_some() && !is_stale_now;
+        let becomes_stale = !state.is_standby && state.phase != Phase::Stale;
+        let is_recorded = state.parting().is_some() && !becomes_stale;
         if !state.phase.source_leads() || is_recorded {
             return Ok(());
         }
 
         let mut steps = Vec::new();
-        if is_stale_now {
+        if becomes_stale {
             steps.push(Step::Enter(Phase::Stale, "etcd has another history than the copy".to_owned()));
         }
         let mut changes = changes_of(None, self.stage, &steps);
         // A new phase drops the notes. So the note comes after it in the same batch, and names the
         // epoch that the phase begins.
+        let epoch = if becomes_stale { state.epoch + 1 } else { state.epoch };
         let note = [Step::Note { topic: HISTORY_TOPIC.to_owned(), text: reason }];
-        changes.extend(changes_of(None, state.epoch + u32::from(is_stale_now), &note));
+        changes.extend(changes_of(None, epoch, &note));
         steps.extend(note);
         check_replies(&steps, self.host.propose(changes).await)
     }
@@ -274,8 +286,7 @@ fn sample_of_deletion<S: Reader>(view: &View<S>, revision: Revision) -> Result<V
     if revision <= view.compacted() {
         return Ok(Vec::new());
     }
-    let mut changes = history(view, revision, 1)?;
-    changes.retain(|change| change.kv.mod_revision == revision);
+    let changes = changes_in(view, revision)?;
     if !is_large_deletion(&changes) {
         return Ok(Vec::new());
     }
@@ -285,6 +296,7 @@ fn sample_of_deletion<S: Reader>(view: &View<S>, revision: Revision) -> Result<V
     let last = keys.len() - 1;
     let all = KeyRange { key: keys[0].clone(), end: successor(&keys[last]) };
     let mut requests = vec![RangeRequest { range: all, count_only: true, ..RangeRequest::default() }];
+    // The sampled keys lie at even distances, from the first to the last.
     for number in 0..SAMPLE_KEYS {
         let range = KeyRange::key(keys[number * last / (SAMPLE_KEYS - 1)].clone());
         requests.push(RangeRequest { range, keys_only: true, ..RangeRequest::default() });
@@ -310,35 +322,50 @@ fn compare_revision<S: Reader>(
     if revision < view.compacted() || theirs.is_empty() {
         return Ok(Overlap::Unknown);
     }
-    let mut own = history(view, revision, 1)?;
-    own.retain(|change| change.kv.mod_revision == revision);
-    // The store may still be writing the events of a large deletion, or its snapshot has lacked
-    // them. Then only the source's puts can be looked up.
+    let own = changes_in(view, revision)?;
     if own.is_empty() {
-        for kv in lasting_puts(theirs) {
-            let range = KeyRange::key(kv.key.clone());
-            let found = view.range(&RangeRequest { range, revision, ..RangeRequest::default() })?;
-            if found.kvs.first() != Some(kv) {
-                return Ok(Overlap::Other);
-            }
-        }
-        return Ok(Overlap::Unknown);
+        // The store may still be writing the events of a large deletion, or its snapshot has lacked
+        // them. Then only the source's puts can be looked up.
+        return Ok(if has_puts(view, revision, theirs)? { Overlap::Unknown } else { Overlap::Other });
     }
 
-    // `has_all` says that the source's changes are a subsequence of the own ones: each search goes
-    // on where the last has stopped.
-    let mut rest = own.iter();
-    let has_all = theirs.iter().all(|change| rest.any(|own| own.kv == change.kv));
     Ok(if lasting_puts(&own) != lasting_puts(theirs) {
         Overlap::Other
-    } else if has_all {
+    } else if is_subsequence(theirs, &own) {
         Overlap::Same
     } else if revision == view.compacted() {
-        // Snapshots, and the watches of older releases of etcd, may lack deletions of this revision.
+        // Snapshots, and the watches of older releases of etcd, may lack this revision's deletions.
         Overlap::Unknown
     } else {
         Overlap::Other
     })
+}
+
+/// The changes that a view has in one revision.
+fn changes_in<S: Reader>(view: &View<S>, revision: Revision) -> Result<Vec<KeyChange>, MoveError> {
+    // The history comes in whole revisions, so a limit of one event is enough.
+    let mut changes = history(view, revision, 1)?;
+    changes.retain(|change| change.kv.mod_revision == revision);
+    Ok(changes)
+}
+
+/// Whether a view has, at `revision`, all the versions that these changes leave.
+fn has_puts<S: Reader>(view: &View<S>, revision: Revision, changes: &[KeyChange]) -> Result<bool, MoveError> {
+    for kv in lasting_puts(changes) {
+        let range = KeyRange::key(kv.key.clone());
+        let found = view.range(&RangeRequest { range, revision, ..RangeRequest::default() })?;
+        if found.kvs.first() != Some(kv) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether `whole` has all changes of `part`, in their order.
+fn is_subsequence(part: &[KeyChange], whole: &[KeyChange]) -> bool {
+    // Each search goes on where the last has stopped.
+    let mut rest = whole.iter();
+    part.iter().all(|change| rest.any(|other| other.kv == change.kv))
 }
 
 /// The versions that the changes of a revision leave. A compaction at that revision keeps all of

@@ -7,6 +7,10 @@
 //! and take the standby's revisions and leases instead. Replicas check the fence when they apply an
 //! entry, so no request can come too late. An operator can also raise a fence *by hand*, or
 //! *overrule* the fence of a standby that is silent.
+//!
+//! The primary keeps the newest fence of each standby, raised or lifted, under the id of that
+//! standby's move. A fence has the standby's *epoch*, a number that rises with each phase of the
+//! move, so a late request cannot undo a newer one.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
@@ -84,10 +88,9 @@ impl Exchange {
     ) -> Result<(), MoveError> {
         let obstacle = |text: &str| Err(MoveError::Obstacle(text.to_owned()));
         let state = MoveState::of(view)?;
-        let known = state.fences.get(&self.id).copied();
         // Nothing is taken from an overruled standby. It learns of that from the fence in the
         // answer.
-        if known == Some(Fence::OVERRULED) {
+        if state.fences.get(&self.id) == Some(&Fence::OVERRULED) {
             return Ok(());
         }
         if held_keys_of(view)?.is_some() {
@@ -96,6 +99,7 @@ impl Exchange {
         if state.phase.is_under_way() {
             return obstacle("the primary follows another cluster itself; finish that move first");
         }
+        // A fence by hand refuses every request but the one that takes its place.
         if state.is_fenced_by_hand() && self.steps != [Step::TakeFence.to_bytes()] {
             // Only a standby that leads counts as a sign of life here. One that merely follows is
             // no reason to keep a fence by hand.
@@ -103,7 +107,7 @@ impl Exchange {
                 self.epoch == SIGN_OF_LIFE_EPOCH || self.steps.contains(&Step::Fence(true).to_bytes());
             if leads && state.refusal == AWAITS_SIGN_OF_LIFE {
                 // A failure is ignored, because the standby's next request repeats this.
-                propose(changes_of(None, state.epoch, &[Step::Refuse(String::new())])).await;
+                propose(note_sign_of_life(&state)).await;
             }
             return obstacle(FENCED_BY_HAND);
         }
@@ -117,27 +121,11 @@ impl Exchange {
         };
         let witness = witness::find(view, self.id)?;
         // Steps that change nothing stay out of the log, so that it keeps its format level.
-        steps.retain(|step| match step {
-            Step::Fence(true) => known != Some(Fence { epoch: self.epoch, is_raised: true }),
-            Step::Fence(false) => state.fenced_by() == Some(self.id),
-            &Step::Witness { revision, least, holds_history } => {
-                // The primary has the standby's history if its witness is at least at `least`, and
-                // it has reached the new revision. `None` is below any revision, so a first witness
-                // needs no earlier one.
-                let is_kin = witness.map(|it| it.revision) >= least && revision <= view.revision();
-                let is_news = |old: witness::Witness| {
-                    let begins_hold = holds_history && !old.holds_history;
-                    old.revision < revision || (old.revision == revision && begins_hold)
-                };
-                is_kin && witness.is_none_or(is_news)
-            }
-            Step::AskWitness | Step::AskHistory(_) => false,
-            _ => true,
-        });
+        steps.retain(|step| self.needs_entry(step, &state, witness, view.revision()));
 
         let mut changes = changes_of(Some(self.id), self.epoch, &steps);
         if state.is_fenced() && state.refusal == AWAITS_SIGN_OF_LIFE {
-            changes.extend(changes_of(None, state.epoch, &[Step::Refuse(String::new())]));
+            changes.extend(note_sign_of_life(&state));
         }
         if changes.is_empty() {
             return Ok(());
@@ -146,6 +134,36 @@ impl Exchange {
         // The log refuses a witness while a member runs an older version. That is no error, because
         // the standby offers it again.
         if matches!(steps[..], [Step::Witness { .. }]) { Ok(()) } else { check_replies(&steps, replies) }
+    }
+
+    /// Whether a step of this request has to enter the primary's log. `witness` is the one that
+    /// this standby has left before, and `newest` is the primary's revision.
+    fn needs_entry(
+        &self,
+        step: &Step,
+        state: &MoveState,
+        witness: Option<witness::Witness>,
+        newest: Revision,
+    ) -> bool {
+        match step {
+            Step::Fence(true) => {
+                state.fences.get(&self.id) != Some(&Fence { epoch: self.epoch, is_raised: true })
+            }
+            Step::Fence(false) => state.fenced_by() == Some(self.id),
+            &Step::Witness { revision, least, holds_history } => {
+                // A first witness comes without `least`, and so needs no earlier one.
+                let has_earlier_witness =
+                    least.is_none_or(|least| witness.is_some_and(|old| old.revision >= least));
+                let has_standbys_history = has_earlier_witness && revision <= newest;
+                let is_news = |old: witness::Witness| {
+                    let begins_hold = holds_history && !old.holds_history;
+                    old.revision < revision || (old.revision == revision && begins_hold)
+                };
+                has_standbys_history && witness.is_none_or(is_news)
+            }
+            Step::AskWitness | Step::AskHistory(_) => false,
+            _ => true,
+        }
     }
 
     /// The answer, from a view that shows what [`Exchange::receive`] has done.
@@ -181,6 +199,11 @@ impl Exchange {
             asked,
         })
     }
+}
+
+/// The entries that remove the text `AWAITS_SIGN_OF_LIFE`, because a standby was heard.
+fn note_sign_of_life(state: &MoveState) -> Vec<Change> {
+    changes_of(None, state.epoch, &[Step::Refuse(String::new())])
 }
 
 /// What an answer does about history that is damaged.

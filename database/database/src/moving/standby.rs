@@ -4,6 +4,9 @@
 //! [fence](super::primary) stays from a switch until a return. Each fence names the standby's
 //! *epoch*, which rises with each new phase. A leader raises the fence again in the present epoch
 //! before it feeds its changes to the primary, which stops the requests of all earlier epochs.
+//!
+//! The steps `Fence(true)` and `TakeFence` both fence the primary. The second is for a primary that
+//! an operator has fenced *by hand*: it puts the standby's own fence in that one's place.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +28,7 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// Sends steps to the primary, in as many requests as they need, and returns the last answer.
+    /// With `wants_leases`, that answer has the primary's leases.
     pub async fn exchange(
         &self,
         epoch: u32,
@@ -81,9 +85,11 @@ impl<H: Host> Leader<'_, H> {
 
     /// Copies the primary's leases and compactions, and records up to when the copy is complete.
     pub async fn follow_primary(&self, epoch: u32) -> Result<(), MoveError> {
+        // The copy's revision and leases before the exchange.
         let own = self.lease_baseline()?;
         let began = self.host.now();
-        let at = self.host.unix_seconds();
+        let began_unix_seconds = self.host.unix_seconds();
+        // `lag` is the time until the copy has the revision that the primary answers.
         let reached = async {
             let primary = self.exchange(epoch, &[], true).await?;
             self.check_not_behind(primary.revision, own.revision)?;
@@ -102,7 +108,7 @@ impl<H: Host> Leader<'_, H> {
         if has_compacted {
             self.compact(primary.compacted).await?;
         }
-        self.commit(&[Step::Complete(at, lag)]).await
+        self.commit(&[Step::Complete(began_unix_seconds, lag)]).await
     }
 
     /// Fences the primary, and takes its last changes.
@@ -137,7 +143,8 @@ impl<H: Host> Leader<'_, H> {
     async fn check_origin(&self, primary: &Primary) -> Result<(), MoveError> {
         let own = self.progress()?;
         let Some(forced_at) = own.state.forced_at else { return Ok(()) };
-        if own.state.equal.is_some() {
+        let are_hashes_equal = own.state.equal.is_some();
+        if are_hashes_equal {
             return Ok(());
         }
 
@@ -149,7 +156,8 @@ impl<H: Host> Leader<'_, H> {
         } else {
             match self.sparingly("way back", self.prove_equality()).await {
                 Err(MoveError::Diverged(_)) => "another history than this cluster".to_owned(),
-                compared => return compared.map(drop),
+                Err(error) => return Err(error),
+                Ok(_) => return Ok(()),
             }
         };
         Err(MoveError::Diverged(format!(
@@ -180,19 +188,23 @@ impl<H: Host> Leader<'_, H> {
         // reach.
         let first_own = forced_at.saturating_add_unsigned(self.host.config().skipped_revisions);
         // Sends one step, and returns whether the primary has accepted the request.
-        let is_done = async |step: Step| {
+        let try_step = async |step: Step| {
             let request =
                 Exchange { epoch: state.epoch, steps: vec![step.to_bytes()], ..Exchange::of(state.id) };
             self.source().exchange(request).await.is_ok()
         };
         loop {
-            match self.source().revision().await {
+            let is_fenced = match self.source().revision().await {
                 // A successor of this cluster may have taken the primary's address and id.
                 Ok(revision) if revision >= first_own => return,
-                Ok(_) if is_done(Step::Fence(true)).await => return,
-                Err(error) if is_fence_by_hand(&error) && is_done(Step::TakeFence).await => return,
-                _ => self.host.sleep(self.host.config().unit).await,
+                Ok(_) => try_step(Step::Fence(true)).await,
+                Err(error) if is_fence_by_hand(&error) => try_step(Step::TakeFence).await,
+                Err(_) => false,
+            };
+            if is_fenced {
+                return;
             }
+            self.host.sleep(self.host.config().unit).await;
         }
     }
 }

@@ -2,8 +2,12 @@
 //! users. It also compares the hashes of both clusters. The leader repeats each of these as a task.
 //!
 //! The answers may be old when they reach the log, and a client may have used the id of an ended
-//! lease for a new one. Most of the care about leases keeps an old answer from ending the new
-//! lease.
+//! lease for a new one. An old answer must not end the new lease. So a *round* for etcd's leases
+//! has four steps, in which the *copy* is this cluster's store:
+//! 1. It notes the copy's leases, as the *baseline*.
+//! 2. It asks for the source's leases.
+//! 3. It proposes the differences, except for leases that have changed here since the baseline.
+//! 4. It asks again for the leases that differed, in case its entry has overwritten a later grant.
 //!
 //! At etcd, a fence is the alarm CORRUPT for a made-up member id. That id names the move and its
 //! *epoch*, which rises with each new phase. A *unit* of time is one election timeout.
@@ -102,7 +106,8 @@ impl<H: Host> Leader<'_, H> {
                 "expected a primary that leads, found the phase {}",
                 state.phase
             );
-            return self.exchange(state.epoch, &[Step::Fence(false)], false).await.map(drop);
+            let wants_leases = false;
+            return self.exchange(state.epoch, &[Step::Fence(false)], wants_leases).await.map(drop);
         }
 
         let alarms = self.source().alarms().await?;
@@ -141,6 +146,30 @@ impl<H: Host> Leader<'_, H> {
         // The copy's leases are read before the source's, so that a lease that was just granted
         // does not count as ended.
         let own = self.lease_baseline()?;
+        let mut theirs = self.read_source_leases(&own, times).await?;
+
+        let changed = changed_leases(&own.leases, &theirs);
+        if !changed.is_empty() {
+            // The copy must have deleted the keys of an ended lease before it drops the lease.
+            self.catch_up().await?;
+            self.confirm_same_history().await?;
+            let has_ended_lease = own.leases.keys().any(|id| !theirs.contains_key(id));
+            if has_ended_lease {
+                self.keep_relisted_leases(&own, &mut theirs).await?;
+            }
+            self.adopt_leases(epoch, &own, theirs).await?;
+            self.restore_later_leases(epoch, changed).await?;
+        }
+        self.follow_compactions().await
+    }
+
+    /// All leases of the source, with their seconds to live. The seconds for which the source is
+    /// not asked come from the baseline `own`.
+    async fn read_source_leases(
+        &self,
+        own: &LeaseBaseline,
+        times: Times,
+    ) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
         let mut theirs = BTreeMap::new();
         let mut wanted = Vec::new();
         for id in self.source().leases().await? {
@@ -152,25 +181,22 @@ impl<H: Host> Leader<'_, H> {
             }
         }
         theirs.extend(self.read_leases(&wanted).await?);
+        Ok(theirs)
+    }
 
-        let changed = changed_leases(&own.leases, &theirs);
-        if !changed.is_empty() {
-            // The copy must have deleted the keys of an ended lease before it drops the lease.
-            self.catch_up().await?;
-            self.confirm_same_history().await?;
-            if own.leases.keys().any(|id| !theirs.contains_key(id)) {
-                // A client may have used the id of an ended lease again meanwhile, and have its
-                // acknowledgement. So leases that are listed again stay.
-                for id in self.source().leases().await? {
-                    if let Some(ttl) = own.leases.get(&id) {
-                        theirs.entry(id).or_insert(*ttl);
-                    }
-                }
+    /// Lists the source's leases once more, and adds those of the baseline to `theirs` that are
+    /// back. A client may have used the id of an ended lease again, and have its acknowledgement.
+    async fn keep_relisted_leases(
+        &self,
+        own: &LeaseBaseline,
+        theirs: &mut BTreeMap<LeaseId, i64>,
+    ) -> Result<(), MoveError> {
+        for id in self.source().leases().await? {
+            if let Some(ttl) = own.leases.get(&id) {
+                theirs.entry(id).or_insert(*ttl);
             }
-            self.adopt_leases(epoch, &own, theirs).await?;
-            self.restore_later_leases(epoch, changed).await?;
         }
-        self.follow_compactions().await
+        Ok(())
     }
 
     /// The seconds of those leases that the source has.
@@ -236,8 +262,8 @@ impl<H: Host> Leader<'_, H> {
 
         let mut steps = lease_steps(&present, &theirs);
         // `LeasesSince` also spares grants that reach the log before this entry. It is used only
-        // once a client has chosen an id. Most never do, and a member can then still go back to
-        // version 0.1.4.
+        // once a client has chosen the id of a lease. In most clusters none ever does, and a member
+        // can then still go back to version 0.1.4.
         if self.progress()?.state.grants.count() > 0 {
             for step in &mut steps {
                 if let Step::Leases(leases) = step {
@@ -351,12 +377,12 @@ impl<H: Host> Leader<'_, H> {
             // The difference stays until an operator replaces the source, so a long rest follows.
             // The error is shown here, and `Outdated` below keeps the caller from showing it again.
             self.report("comparison", result.clone()).await;
-            let is_mended = async {
+            let equal_again = async {
                 self.host.until(|it| it.state.equal.is_some()).await;
             };
             let took = self.host.now().since(began);
             let rest = self.host.config().unit * DIVERGED_REST_UNITS + took * LONG_REST_FACTOR;
-            race(is_mended, self.host.sleep(rest)).await;
+            race(equal_again, self.host.sleep(rest)).await;
             return Err(MoveError::Outdated);
         }
         result
@@ -367,9 +393,9 @@ impl<H: Host> Leader<'_, H> {
         let hash = self.source().hash().await?;
         let state = self.progress()?.state;
         let SourceHash { revision, compacted, .. } = hash;
-        let is_known = hash.cluster_id == state.cluster_id;
+        let is_same_cluster = hash.cluster_id == state.cluster_id;
         if state.phase.source_leads() {
-            if !is_known {
+            if !is_same_cluster {
                 return Err(MoveError::Obstacle("--follow names members of different clusters".to_owned()));
             }
             self.reach(revision).await?;
@@ -384,8 +410,8 @@ impl<H: Host> Leader<'_, H> {
         // The hashes can be equal only if both clusters have compacted the same revisions, so this
         // cluster repeats the source's compaction. It does not after a forced switch, when the
         // source may have another history.
-        let may_be_foreign = own.state.forced_at.is_some() && own.state.equal.is_none();
-        if is_known && compacted > own.compacted && !may_be_foreign {
+        let may_have_other_history = own.state.forced_at.is_some() && own.state.equal.is_none();
+        if is_same_cluster && compacted > own.compacted && !may_have_other_history {
             if state.phase.source_leads() {
                 self.confirm_same_history().await?;
             }
@@ -421,8 +447,8 @@ impl<H: Host> Leader<'_, H> {
             // The copy then has all that was acknowledged while requests were passed on.
             self.catch_up().await?;
             // No member has repeated the grants from the time when requests were passed on, and a
-            // forced switch may follow. So all times are read, unless an operator waits, the leases
-            // are many, and an earlier comparison has read them.
+            // forced switch may follow. So the times of all leases are read. That is skipped only
+            // if an operator waits, there are many leases, and an earlier comparison has read them.
             let is_first = self.progress()?.state.equal.is_none();
             let is_cheap = self.own_leases()?.len() <= REREAD_LEASES_MAX;
             let may_take_long = is_first || urgency == Urgency::Routine;

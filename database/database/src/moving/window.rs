@@ -6,6 +6,9 @@
 //! form a *group*: one transaction has a branch for each revision, and is sent as many times as it
 //! has branches. Whichever copy arrives makes the revision that is due. A copy that overtakes the
 //! previous group changes nothing, and the next window sends what is then missing.
+//!
+//! For example, the group of the revisions 11 and 12 is one transaction, which is sent twice: "if
+//! the keys are as before 11, make its changes; else if they are as before 12, make those".
 
 use std::collections::BTreeSet;
 
@@ -41,23 +44,15 @@ impl<'c> Window<'c> {
 
         let mut operations = Vec::new();
         let mut groups = Vec::new();
-        while groups.len() < revisions.len() {
-            let start = groups.len();
-            let rest = &revisions[start..];
-            let mut branches = Vec::new();
-            for changes in &rest[..group_length(rest)] {
-                let compare = guards(last, &changes[0]);
-                last = changes.last();
-                let success = requests_for(changes, is_large(changes).then_some(view));
-                branches.push(TxnRequest { compare, success, failure: Vec::new() });
-            }
-
-            let end = start + branches.len();
-            // Each branch is tried if the comparisons of the one before it have failed.
-            let nest = |later, branch| TxnRequest { failure: vec![RequestOp::Txn(later)], ..branch };
-            let txn = branches.into_iter().rev().reduce(nest).expect("a group has a revision");
+        let mut start = 0;
+        while start < revisions.len() {
+            let end = start + group_length(&revisions[start..]);
+            let txn = group_txn(view, last, &revisions[start..end]);
+            // Each revision of the group gets a copy of the transaction.
             groups.resize(end, start);
             operations.resize(end, Operation::Txn(txn));
+            last = revisions[end - 1].last();
+            start = end;
         }
         Window { operations, revisions, groups }
     }
@@ -75,6 +70,7 @@ impl<'c> Window<'c> {
         }
         made.sort_unstable();
 
+        // If the window begins at revision 11, `made` must be (0, 11), (1, 12) and so on.
         let expected = self.revisions.iter().map(|changes| changes[0].kv.mod_revision).enumerate();
         let count = expected.zip(&made).take_while(|(expected, found)| expected == *found).count();
         match self.revisions[..count].last().and_then(|changes| changes.last()) {
@@ -126,6 +122,25 @@ fn group_length(revisions: &[&[KeyChange]]) -> usize {
         fitting += 1;
     }
     fitting.max(1)
+}
+
+/// The transaction of a group, with a branch for each revision. `last` is the change before the
+/// group, if it is known.
+fn group_txn<'c, S: Reader>(
+    view: &View<S>,
+    mut last: Option<&'c KeyChange>,
+    group: &[&'c [KeyChange]],
+) -> TxnRequest {
+    let mut branches = Vec::new();
+    for changes in group {
+        let compare = guards(last, &changes[0]);
+        last = changes.last();
+        let success = requests_for(changes, is_large(changes).then_some(view));
+        branches.push(TxnRequest { compare, success, failure: Vec::new() });
+    }
+    // Each branch is tried if the comparisons of the one before it have failed.
+    let nest = |later, branch| TxnRequest { failure: vec![RequestOp::Txn(later)], ..branch };
+    branches.into_iter().rev().reduce(nest).expect("a group has a revision")
 }
 
 /// Comparisons that hold after the change `last`, and before the change `next`.

@@ -8,8 +8,14 @@
 //! note, it cannot tell an old witness from its last one. Then only a witness of the copy's own
 //! revision counts.
 //!
+//! For example, a standby has noted the witness 100. A primary that shows 100 or 120 passes, and
+//! one that shows 80 or none has lost data. A note stops being *recent* when the copy has been
+//! ahead of it for several rounds of renewal. If the copy is at 500 by then, an old copy of the
+//! primary's disks could show 100 too, and so only a witness of at least 500 is a proof.
+//!
 //! Like the record of a backup, a witness also holds the history after it (`kept_history.rs`). A
-//! cluster that leads in its source's place holds the way back with a witness of its own move.
+//! cluster that leads in its source's place uses that too: a witness of its own move holds the
+//! history that a return to the source needs.
 //!
 //! The functions on a store run in the replicas that keep witnesses. The methods of `Leader` are
 //! the standby's side. They compare witnesses as `Option<Revision>`, where a missing one is below
@@ -158,17 +164,19 @@ impl<H: Host> Leader<'_, H> {
         // The primary takes the offer only if it has a witness of at least `least`. That is the
         // recent note, or else whatever witness the primary has now.
         let noted = own.state.proofs.recent_witness();
-        let mut least = noted;
-        if noted.is_none() {
+        let least = if noted.is_some() {
+            noted
+        } else {
             let Some(primary) = self.ask_same_primary(Step::AskWitness).await? else { return Ok(()) };
-            least = primary.asked.witness;
-        }
-        if noted.is_none() && least < Some(own.revision) {
-            // No witness vouches for this primary. Any would take the offer, and pass for the right
-            // one from then on. So its history is compared first.
-            self.catch_up().await?;
-            self.confirm_same_history().await?;
-        }
+            let shown = primary.asked.witness;
+            if shown < Some(own.revision) {
+                // No witness vouches for this primary. Any would take the offer, and pass for the
+                // right one from then on. So its history is compared first.
+                self.catch_up().await?;
+                self.confirm_same_history().await?;
+            }
+            shown
+        };
 
         let offer = Step::Witness { revision: own.revision, least, holds_history: true };
         let found = self.ask_same_primary(offer).await?.and_then(|primary| primary.asked.witness);
@@ -225,6 +233,7 @@ impl<H: Host> Leader<'_, H> {
         }
 
         if !self.has(MoveFlaw::IgnoresWitness) {
+            // This fails if the source's revision is below the copy's.
             self.source_revision().await?;
         }
         let found = self.ask_same_primary(Step::AskWitness).await?.and_then(|primary| primary.asked.witness);

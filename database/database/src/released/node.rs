@@ -107,14 +107,16 @@ impl Node {
         self.groups.values_mut().for_each(|group| group.node.set_observer_delay(delay));
     }
 
-    /// Calls `act` with the group `id`. The inputs for `ROUTER` go to the first group.
+    /// Calls `act` with the group `id`. `ROUTER` is no real group, but marks the traffic of shards.
+    /// Its inputs go to the first group.
     fn with_group(
         &mut self,
         id: GroupId,
         fx: &mut Fx<'_, '_>,
         act: impl FnOnce(&mut Group, &mut Fx<'_, '_>),
     ) {
-        match self.groups.get_mut(&if id == ROUTER { GroupId::default() } else { id }) {
+        let id = if id == ROUTER { GroupId::default() } else { id };
+        match self.groups.get_mut(&id) {
             Some(group) => act(group, fx),
             None => fx.0.note("input for a group that is not here", 1),
         }
@@ -281,9 +283,10 @@ impl Group {
             // The last durable write may be that of another group. The inner node expects only
             // tickets of its own writes, and each of them once.
             *ticket = self.log.last.min(*ticket);
-            if std::mem::replace(&mut self.log.durable, *ticket) == *ticket {
+            if *ticket == self.log.durable {
                 return;
             }
+            self.log.durable = *ticket;
         }
         self.log.is_divided = self.node.is_divided();
         fx.0.scope(&mut self.log, |fx| self.node.step(cx, input, fx));
@@ -317,7 +320,9 @@ impl Scope<node::Node, Node> for Share {
         // A serializable read would get the group `ROUTER`, but a program without shards may look
         // its replica up by the group of a read. With all keys at hand, the replica ignores the
         // consistency.
-        if let (node::Job::Read { consistency, .. }, false) = (&mut job, self.is_divided) {
+        if !self.is_divided
+            && let node::Job::Read { consistency, .. } = &mut job
+        {
             *consistency = Consistency::Linearizable;
         }
         fx.work(Job::from(job).in_group(self.group));

@@ -4,6 +4,10 @@
 //! lacks, so the [`Survivor`]s stay as observers, and get the free votes once they have the log.
 //! Only members that are known to fit this member's log stay: one that has applied other entries
 //! would answer with keys that the cluster never had.
+//!
+//! Forcing only adds writes to the member's log: `check` decides whether that is safe, and `writes`
+//! makes them. Both compare the log, given as its `saved` writes, with `state.point`, the
+//! last entry that the store has applied. Either of the two may be ahead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -133,18 +137,19 @@ fn check<K: Kv>(
         return Err(ForceRefusal::MajorityRuns);
     }
 
-    let has = |id: EntryId| id.index <= state.point.index || tail.iter().any(|entry| entry.id() == id);
-    let ahead = survivors.iter().filter(|(_, survivor)| !has(survivor.committed));
-    if let Some((id, _)) = ahead.max_by_key(|(_, survivor)| survivor.committed.index) {
+    let has_entry = |id: EntryId| id.index <= state.point.index || tail.iter().any(|entry| entry.id() == id);
+    let survivors_ahead = survivors.iter().filter(|(_, survivor)| !has_entry(survivor.committed));
+    if let Some((id, _)) = survivors_ahead.max_by_key(|(_, survivor)| survivor.committed.index) {
         return Err(ForceRefusal::Behind(*id));
     }
 
     // A replica that lacks entries which have left the log can only copy them from another. So a
-    // survivor counts only if it has applied all entries up to the `base` of the log. If the store
-    // is ahead of the log, `writes` begins the log anew at the store's entry.
-    let is_ahead = is_ahead_of(state, last_entry(saved));
+    // survivor counts only if it has applied all entries up to the `base` of the log. That is
+    // normally the shard map's `truncation` point. But if the store is ahead of the log, `writes`
+    // begins the log anew at the store's entry.
+    let is_store_ahead = is_store_ahead_of(state, last_entry(saved));
     let holds = |member: NodeId, span: &Span, truncation: Index| {
-        let base = if is_ahead { state.point.index } else { truncation };
+        let base = if is_store_ahead { state.point.index } else { truncation };
         match survivors.get(&member) {
             Some(survivor) => survivor.applied >= base && survivor.held.covers(span),
             None => member == state.config.me && state.holdings.held().covers(span),
@@ -185,7 +190,7 @@ fn last_term<K: Kv>(state: &State<K>, saved: &[Write]) -> Term {
 
 /// Whether the store is ahead of a log that ends with `last`: its own last entry has a later term
 /// or a higher index.
-fn is_ahead_of<K: Kv>(state: &State<K>, last: EntryId) -> bool {
+fn is_store_ahead_of<K: Kv>(state: &State<K>, last: EntryId) -> bool {
     state.point.last_included() > last || state.point.index > last.index
 }
 
@@ -201,7 +206,7 @@ fn writes<K: Kv>(
     // The log begins anew at the store's entry if it lags behind the store, or has no base. It has
     // no base if the first start was never durable.
     let has_base = saved.iter().any(|write| matches!(write, Write::Raft(_)));
-    if is_ahead_of(state, last) || !has_base {
+    if is_store_ahead_of(state, last) || !has_base {
         last = state.point.last_included();
         writes.push(raft::Write::Reset(state.point.clone()));
     }
@@ -210,15 +215,7 @@ fn writes<K: Kv>(
     let seen = survivors.values().map(|survivor| survivor.term).fold(last_term(state, saved), Ord::max);
     let term = Term(seen.0 + 1);
 
-    // One entry changes the configuration of consensus, and the next the list of members.
-    let me = state.config.me;
-    let staying: BTreeSet<NodeId> = survivors.keys().copied().collect();
-    let configuration = raft::Configuration { learners: staying.clone(), ..raft::Configuration::of([me]) };
-    let observed = Observed { in_touch: staying, ..Observed::default() };
-    let change = MembershipChange { founders: members, observed, action: MembershipAction::Retain(me) };
-    let change = Change::Membership(Some(Caller::Member), change);
-    let envelope = Envelope { origin: INTERNAL, boot: 0, sequence: 0, floor: 0, change };
-    let payloads = [Payload::Configuration(configuration), Payload::Command(envelope.encode())];
+    let payloads = forced_payloads(state.config.me, members, survivors);
     let indexed = payloads.into_iter().zip(last.index.0 + 1..);
     let entries: Vec<Entry> =
         indexed.map(|(payload, index)| Entry { term, index: Index(index), payload }).collect();
@@ -228,4 +225,20 @@ fn writes<K: Kv>(
     assert!(last.index > applied, "expected the forced entries after {applied}, found them up to {last:?}");
     writes.extend([raft::Write::Vote { term, vote: None }, raft::Write::Append(entries)]);
     (writes.into_iter().map(Write::Raft).collect(), last)
+}
+
+/// The contents of the two forced entries. The first makes `me` the only voter for consensus, and
+/// the second changes the list of members.
+fn forced_payloads(
+    me: NodeId,
+    members: BTreeMap<NodeId, ListedMember>,
+    survivors: &BTreeMap<NodeId, Survivor>,
+) -> [Payload; 2] {
+    let staying: BTreeSet<NodeId> = survivors.keys().copied().collect();
+    let configuration = raft::Configuration { learners: staying.clone(), ..raft::Configuration::of([me]) };
+    let observed = Observed { in_touch: staying, ..Observed::default() };
+    let change = MembershipChange { founders: members, observed, action: MembershipAction::Retain(me) };
+    let change = Change::Membership(Some(Caller::Member), change);
+    let envelope = Envelope { origin: INTERNAL, boot: 0, sequence: 0, floor: 0, change };
+    [Payload::Configuration(configuration), Payload::Command(envelope.encode())]
 }

@@ -20,7 +20,8 @@ use crate::shard_map::ShardMap;
 
 pub const UNLIMITED: Index = Index(u64::MAX);
 
-/// The entries that a member had applied at recent times, the oldest first.
+/// The entries that a member had applied at recent times, the oldest first. They show how quickly
+/// it advances.
 #[derive(Default)]
 pub struct Trail {
     points: VecDeque<Point>,
@@ -69,11 +70,15 @@ pub struct Pace {
 
 /// For each shard of the map, the entry from which on its changes wait. `paces` has only the
 /// members that are in touch.
+///
+/// For example, the members C and D have the limit 10, and A and B have 90. A shard at A, B and C
+/// gets 90, because its majority does not need C. If another shard is at A, C and D, that one gets
+/// 10. The first then gets 10 too, as long as C advances.
 pub fn limits(map: &ShardMap, paces: &BTreeMap<NodeId, Pace>) -> Vec<Index> {
     // First the limit of each shard is that which a majority of its replicas has reached.
     let mut limits = Vec::new();
     // For each member, the lowest of these limits among its shards.
-    let mut needed_from = BTreeMap::new();
+    let mut lowest_of_member = BTreeMap::new();
     let mut of_replicas = Vec::new();
     for shard in &map.shards {
         of_replicas.clear();
@@ -85,7 +90,7 @@ pub fn limits(map: &ShardMap, paces: &BTreeMap<NodeId, Pace>) -> Vec<Index> {
         let limit = of_replicas.get(shard.replicas.len() / 2).copied().unwrap_or(UNLIMITED);
         limits.push(limit);
         for member in &shard.replicas {
-            let lowest = needed_from.entry(*member).or_insert(limit);
+            let lowest = lowest_of_member.entry(*member).or_insert(limit);
             *lowest = limit.min(*lowest);
         }
     }
@@ -97,7 +102,8 @@ pub fn limits(map: &ShardMap, paces: &BTreeMap<NodeId, Pace>) -> Vec<Index> {
             if let Some(pace) = paces.get(member)
                 && pace.is_advancing
             {
-                *limit = (*limit).min(pace.limit.max(needed_from[member]));
+                let held_back_to = pace.limit.max(lowest_of_member[member]);
+                *limit = (*limit).min(held_back_to);
             }
         }
     }

@@ -5,6 +5,10 @@
 //! members, and show old keys. So its driver notes the commit index from time to time, and the
 //! entries up to there are applied at once. The later ones may or may not be committed: if they
 //! change anything, clients have to wait for a leader.
+//!
+//! An earlier life may have applied some of these entries, and clients may have seen the results.
+//! In a damaged store such an entry must have its *first outcome* again, so the member saves the
+//! outcomes beside the log, and recalls them before the replay.
 
 use synod_machine::Output;
 use synod_raft::{self as raft, Entry, EntryId, Index};
@@ -94,26 +98,31 @@ fn replay<K: Kv>(
         base.state.outcomes.inherit_log(last.index);
     }
 
-    // The log may lack `committed` itself. But an earlier entry of its term comes from the same
-    // leader, so that entry is committed, with all before it. `known` is the number of these
-    // entries.
-    let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
-    let known = log.iter().rposition(is_committed).map_or(0, |last| last + 1);
-    // The replay stops before an entry that needs a newer program. The running member reports that.
-    let known = log[..known].iter().take_while(|entry| level(entry) <= Level::NEWEST).count();
-    for batch in log[..known].chunks(BATCH_ENTRIES_MAX) {
+    let replayable = count_replayable(&log, committed);
+    for batch in log[..replayable].chunks(BATCH_ENTRIES_MAX) {
         let entries = batch.iter().copied().cloned().collect();
         apply(base, sharding, base.state.boot, entries, &mut Output::default());
     }
     // Entries that need damaged data are dropped here. The node passes them again once it runs, and
     // then the store can be repaired.
-    let unapplied = base.impairment.drop_stalled();
-    let known = known - unapplied;
+    let dropped = base.impairment.drop_stalled();
+    let applied = replayable - dropped;
     // The output of the replay has reached no node.
     base.reports.forget_status();
     let may_be_behind =
-        base.state.point.index < committed.index || log[known..].iter().any(|entry| is_change(entry));
-    Replayed { entries: known, may_be_behind }
+        base.state.point.index < committed.index || log[applied..].iter().any(|entry| is_change(entry));
+    Replayed { entries: applied, may_be_behind }
+}
+
+/// The number of first entries of `log` that are known to be committed, and that this program can
+/// apply.
+fn count_replayable(log: &[&Entry], committed: EntryId) -> usize {
+    // The log may lack `committed` itself. But an earlier entry of its term comes from the same
+    // leader, so that entry is committed, with all before it.
+    let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
+    let known = log.iter().rposition(is_committed).map_or(0, |last| last + 1);
+    // The replay stops before an entry that needs a newer program. The running member reports that.
+    log[..known].iter().take_while(|entry| level(entry) <= Level::NEWEST).count()
 }
 
 /// See [`Replica::recall_outcomes`].
@@ -146,6 +155,7 @@ fn replay_last_copy<K: Kv>(
         base.state.outcomes.expect_repeats_through(last.index);
     }
 
+    // Entries may replace unreadable values without a preserved store, and keys that may be lost.
     base.state.store.keep_no_values();
     base.state.store.set_tolerance(Tolerance::LastCopy);
     // The committed entries come first, since they decide whether this member is the only voter.
@@ -153,7 +163,8 @@ fn replay_last_copy<K: Kv>(
     let is_only_voter = base.state.point.configuration.voters.len() == 1;
     let committed = if is_only_voter { last.unwrap_or(committed) } else { committed };
     replay(base, sharding, saved, committed);
-    if base.state.first_outcome(base.state.point.index.next()) == FirstOutcome::None {
+    let is_next_entry_new = base.state.first_outcome(base.state.point.index.next()) == FirstOutcome::None;
+    if is_next_entry_new {
         // No client has seen the outcome of the rest. The member would refuse an entry that
         // depends on lost data, and go on.
         base.state.store.set_tolerance(Tolerance::Refusing);

@@ -7,6 +7,14 @@
 //!
 //! The *rank* of a shard is its place in the map, and its *sources* are the members that can be
 //! asked for its keys. All times are on the replica's clock, which is the sum of the node's ticks.
+//!
+//! A member is *in touch* if its link is up, and any message of it has arrived within the
+//! configured `silence`. It is *behind* if it says that it is busy, or if its report lacks entries
+//! that this member had applied more than `lag_max` before. A *trail*, the entries that a member
+//! had applied at recent times, shows that, and how fast a member advances. Members also send a
+//! report of their *load*, which has their zone and the peers that they hear.
+//!
+//! The node sees no reports. It gets a summary, the [`ShardStatus`], whenever that changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -42,19 +50,19 @@ const SPREAD_MODULUS: u64 = 61;
 pub(super) struct Reports {
     peers: BTreeMap<NodeId, Peer>,
     /// The sequence number of this member's last report.
-    sent: u64,
+    last_sequence: u64,
     /// The applied entry in this member's last report to all.
-    reported: Index,
+    reported_index: Index,
     /// This member's own progress, against which the lag of the others is measured.
     trail: Trail,
     /// When this member's next report is due.
-    due: Duration,
+    next_report_at: Duration,
     /// When the leader may propose the next settlement.
     settles_at: Duration,
     /// The last status that the node was given.
     status: Option<ShardStatus>,
     /// The map's version in that status; `None` if the status has to be computed again.
-    status_of: Option<Index>,
+    status_version: Option<Index>,
 }
 
 #[derive(Default)]
@@ -75,10 +83,10 @@ struct Peer {
     slow_until: Duration,
 }
 
-/// How promising a member is as a source of a shard. The member with the lowest value is asked
-/// first.
+/// What speaks against a member as a source of a shard. The member with the lowest value is asked
+/// first: the better condition wins, and among equal ones a member that is not slow.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Promise {
+struct Drawbacks {
     condition: Condition,
     /// Whether a call to it has timed out lately.
     is_slow: bool,
@@ -191,12 +199,12 @@ impl Reports {
         deadline: Duration,
         mut replicas: impl Iterator<Item = &'m NodeId>,
     ) -> bool {
-        let works = |member: &NodeId| {
+        let works_off_backlog = |member: &NodeId| {
             self.condition(state, *member) == Condition::Behind
                 && self.peers.get(member).is_some_and(|peer| peer.is_busy || peer.trail.progress() > 0)
         };
-        let last = deadline + state.config.sharding.patience * (BACKLOG_PATIENCES - 1);
-        deadline < state.now && (last < state.now || !replicas.any(works))
+        let extended_deadline = deadline + state.config.sharding.patience * (BACKLOG_PATIENCES - 1);
+        deadline < state.now && (extended_deadline < state.now || !replicas.any(works_off_backlog))
     }
 
     /// The members to ask for the keys of a shard, the most promising first. If this member holds
@@ -216,11 +224,11 @@ impl Reports {
 
         // The list is rotated by an amount that differs between members and between shards, which
         // spreads the load. The sort is stable, so equally promising members keep that order.
-        let following = members.partition_point(|member| *member < me);
-        let spread = (following + rank + (me.0 % SPREAD_MODULUS) as usize) % members.len().max(1);
+        let lower_ids = members.partition_point(|member| *member < me);
+        let spread = (lower_ids + rank + (me.0 % SPREAD_MODULUS) as usize) % members.len().max(1);
         members.rotate_left(spread);
         members.retain(|member| self.is_in_touch(state, *member));
-        members.sort_by_key(|member| self.promise(state, *member, &span));
+        members.sort_by_key(|member| self.drawbacks(state, *member, &span));
         members
     }
 
@@ -242,12 +250,12 @@ impl Reports {
             let skipped = turn.checked_rem(sources.len() as u64).unwrap_or(0);
             sources.rotate_left(skipped as usize);
 
-            // Among equal sources, one that has a share already comes first.
-            let promises = sources.into_iter().map(|member| (member, self.promise(state, member, &span)));
+            // Among equal sources, one that has a share already comes first, as `false` is less.
+            let candidates = sources.into_iter().map(|member| (member, self.drawbacks(state, member, &span)));
             let best =
-                promises.min_by_key(|(member, promise)| (*promise, !cover.shares.contains_key(member)));
+                candidates.min_by_key(|(member, drawbacks)| (*drawbacks, !cover.shares.contains_key(member)));
             match best {
-                Some((member, Promise { condition: Condition::Sound | Condition::Behind, .. })) => {
+                Some((member, Drawbacks { condition: Condition::Sound | Condition::Behind, .. })) => {
                     cover.shares.entry(member).or_default().push(rank)
                 }
                 _ => cover.others.push(rank),
@@ -256,8 +264,8 @@ impl Reports {
         cover
     }
 
-    fn promise<K: Kv>(&self, state: &State<K>, member: NodeId, span: &Span) -> Promise {
-        Promise {
+    fn drawbacks<K: Kv>(&self, state: &State<K>, member: NodeId, span: &Span) -> Drawbacks {
+        Drawbacks {
             condition: self.condition_for(state, member, span),
             is_slow: self.peers.get(&member).is_some_and(|peer| state.now < peer.slow_until),
         }
@@ -266,11 +274,11 @@ impl Reports {
     /// Follows a tick: notes this member's progress, and lets the status be computed again.
     pub fn tick<K: Kv>(&mut self, state: &State<K>) {
         self.trail.note(state.now, state.point.index, own_trail_length(state));
-        let progress = state.point.index.0.saturating_sub(self.reported.0);
+        let progress = state.point.index.0.saturating_sub(self.reported_index.0);
         if progress > state.config.sharding.lag_entries_min / PROGRESS_FLOOR_DIVISOR {
             self.report_soon();
         }
-        self.review_status();
+        self.invalidate_status();
     }
 
     pub fn note_timeout<K: Kv>(&mut self, state: &State<K>, member: NodeId) {
@@ -294,14 +302,14 @@ impl Reports {
 
     pub fn note_down(&mut self, member: NodeId) {
         self.peers.entry(member).or_default().is_down = true;
-        self.review_status();
+        self.invalidate_status();
     }
 
     /// Forgets the reports of a member that returns, since it may have lost its disk meanwhile.
     pub fn forget(&mut self, member: NodeId) {
         let peer = self.peers.entry(member).or_default();
         *peer = Peer { heard: peer.heard, is_down: peer.is_down, ..Peer::default() };
-        self.review_status();
+        self.invalidate_status();
     }
 
     /// Takes a peer's report, unless it has been overtaken by a newer one.
@@ -333,7 +341,7 @@ impl Reports {
 
     /// This member's next report.
     pub fn own<K: Kv>(&mut self, state: &State<K>, copying: Vec<CopyProgress>) -> Report {
-        self.sent += 1;
+        self.last_sequence += 1;
         let applied = state.point.index;
         let PersistedKeys { index: persisted, held: persisted_held } = state.holdings.persisted.clone();
         assert!(
@@ -341,7 +349,7 @@ impl Reports {
             "expected a durable entry up to the applied {applied}, found {persisted}"
         );
         Report {
-            number: (state.boot, self.sent),
+            number: (state.boot, self.last_sequence),
             applied,
             revision: state.store.revision(),
             held: state.holdings.held().clone(),
@@ -354,17 +362,17 @@ impl Reports {
     /// Whether it is time to send this member's report. If so, the next one is due an interval
     /// later.
     pub fn take_turn<K: Kv>(&mut self, state: &State<K>) -> bool {
-        let is_due = self.due <= state.now;
+        let is_due = self.next_report_at <= state.now;
         if is_due {
-            self.due = state.now + state.config.sharding.report_every;
-            self.reported = state.point.index;
+            self.next_report_at = state.now + state.config.sharding.report_every;
+            self.reported_index = state.point.index;
         }
         is_due
     }
 
     /// Sends this member's report at the next tick.
     pub fn report_soon(&mut self) {
-        self.due = Duration::ZERO;
+        self.next_report_at = Duration::ZERO;
     }
 
     /// The change of the map that is due, if this member leads. `own` is its own report.
@@ -378,12 +386,12 @@ impl Reports {
             return None;
         }
 
-        let change = if is_log_large && let Some(plan) = self.repair(state) {
+        let change = if is_log_large && let Some(plan) = self.repair_plan(state) {
             ShardChange::Plan(plan)
         } else {
             let is_damaged = |id: &NodeId| self.load_of(*id).is_some_and(|load| load.fitness.is_damaged);
             let damaged = state.point.configuration.members().filter(is_damaged).collect();
-            let reports = self.current(state, own);
+            let reports = self.fresh_reports(state, own);
             let settlement = state.map.settlement(&reports, &damaged, state.config.sharding.flaw)?;
             ShardChange::Settle(settlement)
         };
@@ -392,14 +400,14 @@ impl Reports {
     }
 
     /// Makes the next job compute the status again.
-    fn review_status(&mut self) {
-        self.status_of = None;
+    fn invalidate_status(&mut self) {
+        self.status_version = None;
     }
 
     /// Makes the next job repeat the status. This is for a replay, whose output reaches no node.
     pub fn forget_status(&mut self) {
         self.status = None;
-        self.status_of = None;
+        self.status_version = None;
     }
 
     /// Follows a persist. `before` is what was durable until then.
@@ -414,7 +422,7 @@ impl Reports {
         if before.index < state.map.planned || before.held != state.holdings.persisted.held {
             self.report_soon();
         }
-        self.review_status();
+        self.invalidate_status();
         self.report_status(state, out);
     }
 
@@ -423,10 +431,10 @@ impl Reports {
         let map = &state.map;
         let config = &state.config.sharding;
         let Some(divided) = map.divided else { return };
-        if self.status_of == Some(map.version) {
+        if self.status_version == Some(map.version) {
             return;
         }
-        self.status_of = Some(map.version);
+        self.status_version = Some(map.version);
 
         let unavailable = map.iter().filter_map(|(span, shard)| {
             let replicas = shard.replicas.len();
@@ -450,7 +458,7 @@ impl Reports {
             zones: self.zones(state),
             away: state.intents.away.keys().copied().collect(),
             holders: if trusts_absent { Vec::new() } else { map.holders() },
-            are_holders_confirmed: trusts_absent || map.is_confirmed_by(&self.current(state, &own)),
+            are_holders_confirmed: trusts_absent || map.is_confirmed_by(&self.fresh_reports(state, &own)),
             skips_validation: state.has(ShardFlaw::DecisionUnchecked),
             ignores_users: state.has(ShardFlaw::DecisionKeepsPermission),
         };
@@ -461,7 +469,9 @@ impl Reports {
         }
     }
 
-    /// For each shard, the entry from which on its changes wait.
+    /// For each shard, the entry from which on its changes wait. It follows from the limit of each
+    /// replica: the entry that it has applied, plus its recent progress, plus the floor. A replica
+    /// that reports entry 1,000 and has lately applied 200 has the limit 1,200 plus the floor.
     fn limits<K: Kv>(&self, state: &State<K>) -> Vec<Index> {
         let pace = |member| {
             let floor = match self.condition(state, member) {
@@ -484,7 +494,7 @@ impl Reports {
     }
 
     /// The recent reports of the members that are in touch and not corrupt, with this member's `own`.
-    fn current<'r, K: Kv>(&'r self, state: &State<K>, own: &'r Report) -> BTreeMap<NodeId, &'r Report> {
+    fn fresh_reports<'r, K: Kv>(&'r self, state: &State<K>, own: &'r Report) -> BTreeMap<NodeId, &'r Report> {
         let is_fresh = |peer: &Peer| state.now < peer.reported_at + state.config.sharding.silence;
         let peers = self.peers.iter().filter(|(id, peer)| self.is_in_touch(state, **id) && is_fresh(peer));
         let reports = peers.filter_map(|(id, peer)| Some((*id, peer.report.as_ref()?)));
@@ -493,7 +503,7 @@ impl Reports {
 
     /// The plan that replaces the absent replicas for which the log is kept, if one is possible.
     /// Otherwise the log would reach its bound, and the changes of all shards would be refused.
-    fn repair<K: Kv>(&self, state: &State<K>) -> Option<Plan> {
+    fn repair_plan<K: Kv>(&self, state: &State<K>) -> Option<Plan> {
         // Without a majority, the plan would be committed only by the return of members that it
         // drops.
         let members = &state.point.configuration;
@@ -501,6 +511,7 @@ impl Reports {
             return None;
         }
         // This plan may lower the number of copies, so it keeps the replicas that are only behind.
+        // The conditions that are better than `Corrupt` are `Sound`, `Behind` and `Lacking`.
         let is_present =
             |id: &NodeId| self.condition(state, *id) < Condition::Corrupt && !state.cluster.is_learner(*id);
         state.map.repair(&members.members().filter(is_present).collect())

@@ -4,7 +4,7 @@
 //! the last chunk, while the replica continues to apply entries. Receiving: chunks are checked and
 //! written beside the present store, which serves until the last one is there. Then the snapshot
 //! replaces it. A chunk that is repeated or out of order is answered with the cursor of the next
-//! one.
+//! one. A snapshot's *point* is the last entry that it includes.
 //!
 //! A snapshot of a divided keyspace has only the *shared state*, which is what all members have in
 //! common, without any keys. Its receiver keeps its keys, and copies their changes from other
@@ -99,10 +99,10 @@ impl<K: Kv> Snapshots<K> {
         StoreChunk { point, data, next }: StoreChunk,
         out: &mut Output<Node>,
     ) -> Installation {
-        let passed = base.impairment.last_stalled();
+        let last_waiting = base.impairment.last_stalled();
         assert!(
-            passed >= Some(point.index),
-            "expected a snapshot of an entry that waits for a repair, up to {passed:?}, found {point:?}"
+            last_waiting.is_some_and(|last| last >= point.index),
+            "expected a snapshot of an entry that waits for a repair, up to {last_waiting:?}, found {point:?}"
         );
         if point.index <= base.state.point.index || !base.state.snapshot_has_keys() {
             return Installation::Failed;
@@ -134,40 +134,28 @@ impl<K: Kv> Snapshots<K> {
         point: Option<SnapshotMeta>,
         cursor: Bytes,
     ) -> raft::Done {
+        // A planted bug makes damage count as a failure of the engine.
+        let heeds_damage = !state.has_damage_flaw(DamageFlaw::SnapshotEndsMember);
         // Corrupt data must not spread, and a transfer that meets damage has to begin again.
-        let is_flawed = state.has_damage_flaw(DamageFlaw::SnapshotEndsMember);
-        if state.is_corrupt() || (state.store.is_damaged() && state.snapshot_has_keys() && !is_flawed) {
+        if state.is_corrupt() || (state.store.is_damaged() && state.snapshot_has_keys() && heeds_damage) {
             return raft::Done::Unreadable { peer };
         }
 
         // A first chunk that is read again belongs to the same snapshot. If each retry began
         // another one, a follower behind a slow link would never get beyond the first chunk.
         if point.is_none() {
-            if state.config.flaws.snapshot_without_sessions {
-                state.store.set_meta(META_SESSIONS, Some(Sessions::default().encode()));
-                expect_engine(state.store.flush());
-            }
-            self.outgoing.insert(peer, Outgoing { point: state.point.clone(), view: state.store.view() });
-            if state.config.flaws.snapshot_without_sessions {
-                state.flush();
-            }
+            self.begin_sending(state, peer);
         }
 
-        let Some(Outgoing { point: held, view }) = self.outgoing.get(&peer) else {
+        let Some(Outgoing { point: view_point, view }) = self.outgoing.get(&peer) else {
             return raft::Done::Unreadable { peer };
         };
-        let is_shared = state.is_snapshot_shared(held.index);
+        let is_shared = state.is_snapshot_shared(view_point.index);
         // Raft knows a shared snapshot by an earlier entry, so its points cannot be compared.
-        if !is_shared && point.as_ref().is_some_and(|point| point != held) {
+        if !is_shared && point.as_ref().is_some_and(|point| point != view_point) {
             return raft::Done::Unreadable { peer };
         }
-        let start = if cursor.is_empty() {
-            Ok(SnapshotCursor::default())
-        } else {
-            SnapshotCursor::decode(cursor.clone())
-        };
-        let Ok(start) = start else {
-            // This member has not issued that cursor.
+        let Some(start) = decode_cursor(&cursor) else {
             return raft::Done::Unreadable { peer };
         };
 
@@ -176,17 +164,31 @@ impl<K: Kv> Snapshots<K> {
             Ok(chunk) => {
                 let next = chunk.next.map(|next| next.encode());
                 let chunk = raft::Chunk { cursor, next, data: chunk.bytes };
-                let point = held.clone();
+                let point = view_point.clone();
                 if chunk.next.is_none() {
                     self.failed_transfers = 0;
                 }
                 raft::Done::Read { peer, point, chunk }
             }
-            Err(error) if error.is_damage() && !is_flawed => raft::Done::Unreadable { peer },
+            Err(error) if error.is_damage() && heeds_damage => raft::Done::Unreadable { peer },
             Err(error) => {
                 self.transfer_failed("read a snapshot for another member", &error);
                 raft::Done::Unreadable { peer }
             }
+        }
+    }
+
+    /// Keeps the present view of the store as the snapshot for a peer.
+    fn begin_sending(&mut self, state: &mut State<K>, peer: NodeId) {
+        // A planted bug empties the session table while the view is taken.
+        let omits_sessions = state.config.flaws.snapshot_without_sessions;
+        if omits_sessions {
+            state.store.set_meta(META_SESSIONS, Some(Sessions::default().encode()));
+            expect_engine(state.store.flush());
+        }
+        self.outgoing.insert(peer, Outgoing { point: state.point.clone(), view: state.store.view() });
+        if omits_sessions {
+            state.flush();
         }
     }
 
@@ -285,6 +287,15 @@ impl<K: Kv> Snapshots<K> {
     }
 }
 
+/// The place in a snapshot that a cursor names, where an empty one is the beginning. `None` for
+/// bytes that this member cannot have issued.
+fn decode_cursor(cursor: &Bytes) -> Option<SnapshotCursor> {
+    if cursor.is_empty() {
+        return Some(SnapshotCursor::default());
+    }
+    SnapshotCursor::decode(cursor.clone()).ok()
+}
+
 /// Replaces the store, or only its shared state, durably.
 fn replace_store<K: Kv>(state: &mut State<K>, installer: Installer<K::Staging>) -> Result<(), StoreError> {
     if !installer.is_shared() {
@@ -293,6 +304,7 @@ fn replace_store<K: Kv>(state: &mut State<K>, installer: Installer<K::Staging>) 
     }
 
     let seen = state.store.revision();
+    // The metadata that is this member's own stays. A planted bug keeps the old session table too.
     let is_flawed = state.has(ShardFlaw::SharedStateLacksSessions);
     state.store.install_shared(installer, |name| is_local(name) || (is_flawed && name == META_SESSIONS))?;
     state.fall_behind(seen)?;

@@ -7,7 +7,13 @@
 //!
 //! A shard is named by its *rank*, its place in the map, and a member by its place in
 //! `Layout::shares`. A move takes a replica from a *giver* to a *taker*. The planner calls
-//! `improved`. A command calls `spread`, which sets `precision`, so that field tells the two apart.
+//! `improved`, and a command calls `spread`. A parameter `last` is the least important aim that
+//! they pursue; aims compare in their order, so `aim <= last` holds for those that count.
+//!
+//! A shard has two sizes: its bytes *now*, and its *peak* just before a compaction. A member's
+//! *fill* is the size of its shards as a share of its quota, and the *gap* between two members is
+//! the difference of their fills. A member is *tight* if it is much fuller than the mean. With a
+//! mean fill of 60%, 40% are free, and a member with less than 24% free (60% of that) is tight.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +25,7 @@ use crate::ShardFlaw;
 
 /// A member without a quota counts as one with at least this quota, in bytes.
 pub(super) const QUOTA_ASSUMED: u64 = 8 << 30;
-/// A *fill* is a share of a member's quota as a fixed-point number. This is one percent of it.
+/// Fills are fixed-point numbers. This is one percent of a quota.
 const PERCENT: i128 = 1 << 36;
 const FULL: i128 = 100 * PERCENT;
 /// No member gets a copy that fills it beyond this.
@@ -179,7 +185,7 @@ pub struct Layout {
     tolerance: i128,
     /// For a command, the peak size of the largest shard: an operator wants the members as even as
     /// that allows. `None` for the planner.
-    precision: Option<i128>,
+    largest_peak: Option<i128>,
 }
 
 /// A member's part of a [`Layout`].
@@ -256,7 +262,7 @@ impl Layout {
     /// members if there is no room for more. The `leader` gets fewer bytes, but nothing moves only
     /// because the leader has changed.
     pub fn spread(mut self, leader: Option<NodeId>, last: Aim) -> Vec<BTreeSet<NodeId>> {
-        self.precision = self.sizes.iter().map(|sizes| sizes[PEAK]).max();
+        self.largest_peak = self.sizes.iter().map(|sizes| sizes[PEAK]).max();
         // A shard with too many copies is placed anew.
         for rank in self.ranks() {
             if self.targets[rank].len() > self.copies {
@@ -269,12 +275,16 @@ impl Layout {
         best.ranks().map(|rank| best.target(rank)).collect()
     }
 
+    fn is_for_command(&self) -> bool {
+        self.largest_peak.is_some()
+    }
+
     /// The improved layout, in which the leader gets fewer bytes if there is room for that.
     fn best_under(&self, leader: Option<NodeId>, last: Aim) -> Layout {
-        let under = |leader, moves_max| self.clone().sparing(leader).improved(last, moves_max);
+        let improved_under = |leader, moves_max| self.clone().sparing(leader).improved(last, moves_max);
 
         // The layout stays if it needs no move with some holder of shards as the leader, or with
-        // none.
+        // none. A search that stops after one move by size is enough to tell.
         let mut former_leaders = Vec::new();
         if leader.is_some() {
             let holders = self.shares.iter().filter(|share| !share.ranks.is_empty());
@@ -282,14 +292,14 @@ impl Layout {
         }
         former_leaders.push(None);
         for former in former_leaders {
-            let layout = under(former, 1);
+            let layout = improved_under(former, 1);
             if layout.moves.is_empty() {
                 return layout;
             }
         }
 
-        let layout = under(leader, usize::MAX);
-        if layout.is_roomy() { layout } else { under(None, usize::MAX) }
+        let layout = improved_under(leader, usize::MAX);
+        if layout.is_roomy() { layout } else { improved_under(None, usize::MAX) }
     }
 
     /// Counts the leader's work for the log as bytes, unless room matters more than speed.
@@ -331,6 +341,7 @@ impl Layout {
     /// two zones, and last those that leave one. Only the present bytes (`Room`) justify the loss
     /// of a zone, and a peak does not.
     fn next_move_by_size(&self, last: Aim) -> Option<Move> {
+        // The second argument limits the copies that a replica may join if it gives up a zone.
         self.move_by_size(last, 0)
             .or_else(|| self.move_by_size(Room, self.copies as i128 - 2))
             .or_else(|| self.move_by_size(Room, i128::MAX))
@@ -377,7 +388,7 @@ impl Layout {
 
         // The planner serves the shards with the fewest copies first. A command needs all copies
         // anyway.
-        if self.precision.is_none() {
+        if !self.is_for_command() {
             wanted.sort_by_key(|copy| copy.found);
         }
         wanted
@@ -422,7 +433,7 @@ impl Layout {
                 let gap = self.gap(giver, taker, Room).max(self.gap(giver, taker, RoomAtPeak));
                 // The planner skips a pair that is even, unless it has a planted bug. A command
                 // tries all pairs.
-                let is_uneven = gap > GAP_MIN || self.precision.is_some() || self.flaw.is_some();
+                let is_uneven = gap > GAP_MIN || self.is_for_command() || self.flaw.is_some();
                 if !is_uneven {
                     continue;
                 }
@@ -500,19 +511,23 @@ impl Layout {
         // The gap shrinks by this much, and may then open on the other side.
         let shrinks = giver.fill(size) + taker.fill(size);
         // The taker stays below the giver's former fill, and at most half of the gap opens again.
+        // With equal quotas and fills of 50% and 30%, a shard of up to 15% passes: 35% and 45%.
         let narrows = taker.fill(size) < gap && shrinks <= gap + gap / 2;
         let is_cheap = taker.is_receiving || taker.ranks.is_empty() || self.holds(the_move.to, the_move.rank);
-        let is_enough = match (aim, self.precision) {
+        let is_enough = match (aim, self.largest_peak) {
             (Zones, _) => self.leaves_margin(the_move),
             // The planner does not copy a shard that would hardly change the gap.
             (Balance, None) => narrows && gap > self.tolerance && shrinks >= gap / 256,
+            // A command makes a cheap move for any gap. Otherwise the gap must exceed the tolerance
+            // or the largest shard.
             (Balance, Some(largest)) => is_cheap || gap > self.tolerance.min(taker.fill(largest) + 1),
             // A move for room needs twice the gap if it costs a zone.
             _ => narrows && gap > GAP_MIN * (1 + self.crowding(the_move).clamp(0, 1)),
         };
 
-        let is_restless = aim == Balance && gap > 0 && self.flaw == Some(ShardFlaw::PlannerOvershoots);
-        aim <= last && ((change < 0 && is_enough) || is_restless) && self.may_make(the_move, aim)
+        let is_planted_overshoot =
+            aim == Balance && gap > 0 && self.flaw == Some(ShardFlaw::PlannerOvershoots);
+        aim <= last && ((change < 0 && is_enough) || is_planted_overshoot) && self.may_make(the_move, aim)
     }
 
     /// Whether a replica may move for a reason that the measure does not know, zones aside.
@@ -550,19 +565,19 @@ impl Layout {
         self.is_taken(the_move, aim) && !self.is_spare_in_vain(the_move)
     }
 
-    /// Whether the receiver takes a shard for an aim, whatever its size.
+    /// Whether the taker is willing to take a shard for an aim, whatever its size.
     pub(super) fn is_taken(&self, the_move: Move, aim: Aim) -> bool {
         let piece = &self.pieces[the_move.rank];
         let found = self.targets[the_move.rank].len();
-        // The least willing kind of member that has to take the shard.
-        let last_resort = match aim {
+        // The members of this kind have to take the shard, and so do those of earlier kinds.
+        let least_willing = match aim {
             Copies if piece.lacks_majority && found <= self.copies / 2 => Takes::ForMajority,
             Copies if piece.has_one_copy && found <= 1 => Takes::ForMajority,
             Copies => Takes::IfNeeded,
             Room if the_move.from.is_some_and(|at| self.shares[at].is_nearly_full()) => Takes::IfNeeded,
             _ => Takes::Always,
         };
-        self.shares[the_move.to].member.takes <= last_resort
+        self.shares[the_move.to].member.takes <= least_willing
     }
 
     /// Whether a copy costs more than it is worth. While a zone is out, the others may lack the
@@ -615,12 +630,12 @@ impl Layout {
     fn leaves_margin(&self, Move { rank, to, .. }: Move) -> bool {
         let taker = &self.shares[to];
         let bytes = taker.bytes[PEAK] + self.sizes[rank][PEAK];
-        // A preference must not cost the receiver its spare copies either.
+        // A preference must not cost the taker its spare copies either.
         let would_shed = self.is_zone_out && taker.fill(bytes) > SHED - MARGIN;
         taker.fill(taker.bound[PEAK] - bytes) >= MARGIN && !would_shed
     }
 
-    /// The number of first moves whose receivers have room before any old replica is dropped.
+    /// The number of first moves whose takers have room before any old replica is dropped.
     pub(super) fn first_stage(&self) -> usize {
         let mut stored = BTreeMap::<usize, i128>::new();
         for (count, &Move { rank, to, .. }) in self.moves.iter().enumerate() {
@@ -728,14 +743,14 @@ impl Layout {
     /// The changes of a shard that count for its place. A command spreads them over the members.
     /// For the planner they are 0, because it moves shards by load only when a load has lasted.
     fn shared_changes(&self, rank: usize) -> i128 {
-        if self.precision.is_some() { self.pieces[rank].changes.into() } else { 0 }
+        if self.is_for_command() { self.pieces[rank].changes.into() } else { 0 }
     }
 
     /// The bytes of a member for an aim. For the balance they include the leader's work for the
     /// log. The planner counts that only against a taker, so that it neither fills the leader nor
     /// empties each new leader.
     fn level(&self, share: &Share, aim: Aim, is_taker: bool) -> i128 {
-        let with_log = aim == Balance && (is_taker || self.precision.is_some());
+        let with_log = aim == Balance && (is_taker || self.is_for_command());
         share.bytes[aim.when()] + if with_log { share.log_work } else { 0 }
     }
 

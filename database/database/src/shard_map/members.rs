@@ -1,4 +1,9 @@
 //! The changes of the map that follow from a change of the cluster's members, or from their loss.
+//!
+//! Each shard has three sets of members. Its `replicas` hold it, and its `target` are those that
+//! shall hold it, so a member that is only in the target has to copy it. The `complete` replicas
+//! are known to have on disk all changes that are no longer in the log. The *rank* of a shard is
+//! its place in the map, from 0. Messages for users count from 1.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,7 +91,8 @@ impl ShardMap {
         if repaired == *self {
             return None;
         }
-        // The plan that would leave the repaired map as it is leads from this map to that one.
+        // A plan names the wanted layout, and `unchanged` gives the one that a map has already. So
+        // the plan that would leave the repaired map as it is leads from this map to that one.
         Some(repaired.unchanged())
     }
 
@@ -111,6 +117,7 @@ impl ShardMap {
                     zone.is_some() && shard.target.iter().any(|other| self.zones.get(other) == zone)
                 };
                 let others = loads.iter_mut().filter(|(id, _)| !shard.target.contains(id));
+                // `false` is less than `true`, so each of the first two is a drawback.
                 let best = others.min_by_key(|(id, load)| (shares_zone(id), !shard.names(**id), **load));
                 let Some((id, load)) = best else { break };
                 shard.target.insert(*id);

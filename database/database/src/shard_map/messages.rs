@@ -1,5 +1,9 @@
 //! The messages between the replicas of a divided keyspace.
 //!
+//! A replica gets what it lacks by a *call*: a `Request` to another replica, and its `Response`.
+//! Long answers, such as the keys of a span, are fetched one *page* at a time. Replicas also send
+//! *reports*, which get no answer. These name a shard by its *rank*, its place in the shard map.
+//!
 //! A program below [`Level::PLANNER`](crate::Level::PLANNER) ignores a frame from the first message
 //! on that it does not know. So [`ShardMessage::Load`] and [`ShardMessage::Busy`] travel alone, and
 //! only a member that has sent its load gets [`Request::Narrowed`] and [`Request::CopyParts`].
@@ -165,6 +169,7 @@ pub(crate) enum Response {
     },
 }
 
+// The binary forms: a variant is encoded under its number, and the fields follow in this order.
 variants!(ShardMessage {
     0 => Request { call, index, page_bytes, request },
     1 => Response { call, response },

@@ -86,7 +86,8 @@ pub fn pieces(sizes: &[u64], members: usize, copies: usize) -> Vec<usize> {
     for bytes in sizes {
         // The shard is as large as `scaled / total` shards of the wanted size.
         let scaled = u128::from(*bytes) * wanted as u128;
-        // Cuts are not exact. A shard that is a little too large must not be cut again each time.
+        // Cuts are not exact. A shard that is a little too large must not be cut again each time,
+        // so it is cut only above 1.5 times the wanted size.
         let is_large = 2 * scaled > 3 * total;
         let more = if is_large { room.min(scaled.div_ceil(total) as usize - 1) } else { 0 };
         room -= more;
@@ -106,14 +107,16 @@ pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(
     // out.
     let mut keys = vec![start];
     for sample in samples {
-        if keys.last() <= Some(&sample) {
+        if keys.last().is_none_or(|last| *last <= sample) {
             keys.push(sample);
         }
     }
     let pieces = pieces.clamp(1, keys.len());
-    // The number of samples by which a cut may be moved.
+    // The number of samples by which a cut may be moved. With 100 keys and 4 pieces, the ideal cuts
+    // are before the keys 25, 50 and 75, and each may be moved by 5.
     let reach = keys.len() / pieces / 5;
-    // A cut before the first sample could leave the first piece empty.
+    // A first sample that is repeated is a large key, and the shard may have no key before it. A
+    // cut there could leave the first piece empty.
     let first = if keys.get(1) == keys.get(2) { 2 } else { 1 };
     // The indexes in `keys` before which a cut is possible, because the key changes there.
     let places: Vec<usize> = (first..keys.len()).filter(|at| keys[at - 1] < keys[*at]).collect();
@@ -121,17 +124,7 @@ pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(
     let mut cuts = vec![Cut { key: start.clone(), at: 0, torn: 0 }];
     for piece in 1..pieces {
         let ideal = piece * keys.len() / pieces;
-        let from = places.partition_point(|at| *at < ideal - reach);
-        let to = places.partition_point(|at| *at <= ideal + reach);
-        let cut_at = |at: &usize| Cut::between(keys[at - 1], keys[*at], *at);
-        let best = if from < to {
-            places[from..to].iter().map(cut_at).min_by_key(|cut| (cut.torn, cut.at.abs_diff(ideal)))
-        } else {
-            // Within a large key there is no place, so the cut goes to its nearer end.
-            let ends = &places[from.saturating_sub(1)..places.len().min(to + 1)];
-            ends.iter().map(cut_at).min_by_key(|cut| cut.at.abs_diff(ideal))
-        };
-        if let Some(best) = best
+        if let Some(best) = best_cut(&keys, &places, ideal, reach)
             && cuts.last().is_none_or(|last| last.at < best.at)
         {
             cuts.push(best);
@@ -144,6 +137,20 @@ pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(
         .zip(ends)
         .map(|(cut, end)| (cut.key.clone(), bytes_before(end) - bytes_before(cut.at)))
         .collect()
+}
+
+/// The cut at the place that tears the fewest prefixes, among those within `reach` of `ideal`. Of
+/// equal ones it takes the nearest. `places` and `ideal` are indexes in `keys`.
+fn best_cut(keys: &[&Bytes], places: &[usize], ideal: usize, reach: usize) -> Option<Cut> {
+    let from = places.partition_point(|at| *at < ideal - reach);
+    let to = places.partition_point(|at| *at <= ideal + reach);
+    let cut_at = |at: &usize| Cut::between(keys[at - 1], keys[*at], *at);
+    if from < to {
+        return places[from..to].iter().map(cut_at).min_by_key(|cut| (cut.torn, cut.at.abs_diff(ideal)));
+    }
+    // Within a large key there is no place, so the cut goes to its nearer end.
+    let ends = &places[from.saturating_sub(1)..places.len().min(to + 1)];
+    ends.iter().map(cut_at).min_by_key(|cut| cut.at.abs_diff(ideal))
 }
 
 /// The key at which to split a shard in two, from keys that divide its bytes evenly. It tears as
@@ -199,7 +206,8 @@ struct Cut {
 impl Cut {
     /// The cut at a short prefix of `key` that is above `before`. The prefix ends at the first `/`
     /// beyond their common bytes, or else at the first byte that differs. `before` must be below
-    /// `key`.
+    /// `key`. Between `/r/nodes/7` and `/r/pods/1`, the cut is at `/r/pods/` and tears two
+    /// prefixes, `/` and `/r/`.
     fn between(before: &[u8], key: &Bytes, at: usize) -> Cut {
         let common = before.iter().zip(key).take_while(|(one, other)| one == other).count();
         let slash = key[common..].iter().position(|byte| *byte == b'/');

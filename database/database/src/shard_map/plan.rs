@@ -1,4 +1,8 @@
 //! A plan of an operator or of the planner: splits, merges and moves in one change of the map.
+//!
+//! A plan sets each shard's *target*, the members that shall hold it. The *replicas* are those that
+//! hold it already, and a replica is *complete* if it is known to have on disk all that has left
+//! the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,41 +52,26 @@ impl ShardMap {
         plan.check(members)?;
 
         let leaves_out = |target: &BTreeSet<NodeId>| !target.is_empty() && target != members;
-        let is_divided = self.is_divided() || plan.shards.iter().any(|(_, target)| leaves_out(target));
-        // The members that a shard names for `set`. The shards of a whole keyspace name none.
-        let named = |set: &BTreeSet<NodeId>, means_all: bool| {
-            if !is_divided {
-                BTreeSet::new()
-            } else if means_all {
-                members.clone()
-            } else {
-                set.clone()
-            }
-        };
+        let was_divided = self.is_divided();
+        let is_divided = was_divided || plan.shards.iter().any(|(_, target)| leaves_out(target));
 
         let mut shards = Vec::with_capacity(plan.shards.len());
         for (rank, (start, target)) in plan.shards.iter().enumerate() {
             let end = plan.shards.get(rank + 1).map(|(next_start, _)| next_start.clone());
             let span = Span { start: start.clone(), end };
             let former = &self.shards[self.ranks(&span)];
-            let mut complete = former[0].complete.clone();
-            complete.retain(|member| former.iter().all(|shard| shard.complete.contains(member)));
-            // A member that lacks a part of a merged shard stops applying all of it. So the parts
-            // must have the same replicas. And if some part has complete replicas, one replica must
-            // be complete in all parts.
-            let differs = |shard: &Shard| {
-                shard.replicas != former[0].replicas || shard.complete.is_empty() != complete.is_empty()
-            };
-            if former.iter().any(differs) {
-                return Err(ShardError::DifferentReplicas);
+            let complete = complete_in_all(former)?;
+            let mut shard = Shard { start: span.start, complete, ..Shard::default() };
+            // The shards of a whole keyspace name no members.
+            if is_divided {
+                // If this plan divides the keyspace, all members have held the shard so far.
+                shard.replicas = if was_divided { former[0].replicas.clone() } else { members.clone() };
+                shard.target = if target.is_empty() { members.clone() } else { target.clone() };
             }
-            // If this plan divides the keyspace, all members have held the shard so far.
-            let replicas = named(&former[0].replicas, !self.is_divided());
-            let target = named(target, target.is_empty());
-            shards.push(Shard { start: span.start, replicas, target, complete });
+            shards.push(shard);
         }
 
-        if is_divided && !self.is_divided() {
+        if is_divided && !was_divided {
             self.divided = Some(index);
         }
         self.planned = index;
@@ -91,6 +80,22 @@ impl ShardMap {
         self.shards = shards;
         Ok(())
     }
+}
+
+/// The replicas that are complete in all of the former shards from which a new one is made. Fails
+/// if these `parts` cannot be merged.
+fn complete_in_all(parts: &[Shard]) -> Result<BTreeSet<NodeId>, ShardError> {
+    let mut complete = parts[0].complete.clone();
+    complete.retain(|member| parts.iter().all(|part| part.complete.contains(member)));
+    // A member that lacks a part of a merged shard stops applying all of it. So the parts must have
+    // the same replicas. And if some part has complete replicas, one replica must be complete in
+    // all parts.
+    let have_same_replicas = parts.iter().all(|part| part.replicas == parts[0].replicas);
+    let loses_all_complete = complete.is_empty() && parts.iter().any(|part| !part.complete.is_empty());
+    if !have_same_replicas || loses_all_complete {
+        return Err(ShardError::DifferentReplicas);
+    }
+    Ok(complete)
 }
 
 impl Plan {

@@ -1,5 +1,13 @@
 //! The members' reports, and the changes of the map that the leader derives from them.
 //!
+//! Such a change is a *settlement*, and decides three things:
+//!
+//! - The *replicas* of each shard, the members that hold it. They move towards its *target*, the
+//!   members that the last plan has chosen.
+//! - The *truncation point*, up to which entries may leave the log. A majority of the replicas of
+//!   every shard has these entries on disk.
+//! - The *complete* replicas of each shard, which are known to have it on disk up to that point.
+//!
 //! A report may be old. It still counts if its durable state is from after the last plan: from
 //! there on a member gives up no shard that names it, and it skips entries only if it lacks some
 //! that have left the log. A settlement names the map that it rests on, so that it has no effect
@@ -92,6 +100,11 @@ impl Report {
     pub fn persisted_for(&self, span: &Span) -> Option<Index> {
         self.persisted_held.covers(span).then_some(self.persisted)
     }
+
+    /// Whether the member has a span on disk at least up to the entry `least`.
+    fn has_on_disk(&self, span: &Span, least: Index) -> bool {
+        self.persisted_for(span).is_some_and(|persisted| persisted >= least)
+    }
 }
 
 impl CopyProgress {
@@ -110,27 +123,18 @@ impl ShardMap {
         damaged: &BTreeSet<NodeId>,
         flaw: Option<ShardFlaw>,
     ) -> Option<Settlement> {
-        // A report counts for a shard if the member has it on disk up to this entry. One that lacks
-        // the shard has `None`, which is below any index.
-        let least = Some(self.planned.max(self.truncation));
+        // A report counts for a shard if the member has it on disk up to this entry.
+        let least = self.planned.max(self.truncation);
         // This becomes the last entry that a majority of the replicas of every shard has on disk.
         let mut truncation = Index(u64::MAX);
-        let mut reported = Vec::with_capacity(self.shards.len());
+        let mut reported_shards = Vec::with_capacity(self.shards.len());
         for (span, shard) in self.iter() {
-            let current = reports.iter().filter(|(_, report)| report.persisted_for(&span) >= least);
+            let current = reports.iter().filter(|(_, report)| report.has_on_disk(&span, least));
             let persisted: Persisted = current.map(|(id, report)| (*id, report.persisted)).collect();
             let replicas = shard.next_replicas(&persisted, damaged, flaw);
-
-            let of_replicas = replicas.iter().filter_map(|member| persisted.get(member).copied());
-            let of_all = reports.values().map(|report| report.persisted);
-            let most = replicas.len() / 2 + 1;
-            truncation = truncation.min(match flaw {
-                Some(ShardFlaw::LogForgetsWhatVotersHave) => of_all.max().unwrap_or_default(),
-                Some(ShardFlaw::LogForgetsWhatOneReplicaHas) => reached_by(1, of_replicas),
-                Some(ShardFlaw::LogForgetsWhatFormerReplicaHad) => reached_by(most, of_all),
-                _ => reached_by(most, of_replicas),
-            });
-            reported.push(ReportedShard { span, shard, replicas, persisted });
+            let reported = ReportedShard { span, shard, replicas, persisted };
+            truncation = truncation.min(reported.persisted_by_majority(reports, flaw));
+            reported_shards.push(reported);
         }
 
         // A settlement is an entry itself, and must not be the only reason for the next one. So the
@@ -138,22 +142,10 @@ impl ShardMap {
         let advances = truncation > self.truncation.next();
         let truncation = if advances { truncation } else { self.truncation };
 
-        let trusts_absent = flaw == Some(ShardFlaw::AbsentReplicasCount);
         let mut shards = BTreeMap::new();
-        for (rank, ReportedShard { span, shard, replicas, persisted }) in (0..).zip(reported) {
-            // While the truncation point stands still, a complete replica stays so if its report
-            // confirms it, even if that report is from before the last plan.
-            let stays = |member: &NodeId| {
-                shard.complete.contains(member) && (trusts_absent || self.confirms(reports, *member, &span))
-            };
-            let is_complete =
-                |member: &NodeId| persisted.get(member) >= Some(&truncation) || (!advances && stays(member));
-            let mut complete: BTreeSet<NodeId> = replicas.iter().copied().filter(is_complete).collect();
-            // Damaged replicas do not count as complete, so that the last sound one cannot be
-            // removed. Without a sound one they do count, because they are the best that is left.
-            if !complete.is_subset(damaged) {
-                complete.retain(|member| !damaged.contains(member));
-            }
+        for (rank, reported) in (0..).zip(reported_shards) {
+            let complete = self.complete_replicas(&reported, truncation, reports, damaged, flaw);
+            let ReportedShard { shard, replicas, .. } = reported;
             if replicas != shard.replicas || complete != shard.complete {
                 shards.insert(rank, Holders { replicas, complete });
             }
@@ -164,6 +156,36 @@ impl ShardMap {
         (advances || !shards.is_empty()).then_some(Settlement { after: self.version, shards, truncation })
     }
 
+    /// The replicas of a shard that are complete after a settlement with this truncation point.
+    fn complete_replicas(
+        &self,
+        reported: &ReportedShard<'_>,
+        truncation: Index,
+        reports: &BTreeMap<NodeId, &Report>,
+        damaged: &BTreeSet<NodeId>,
+        flaw: Option<ShardFlaw>,
+    ) -> BTreeSet<NodeId> {
+        let ReportedShard { span, shard, replicas, persisted } = reported;
+        let has_reached_point =
+            |member: &NodeId| persisted.get(member).is_some_and(|last| *last >= truncation);
+        // While the truncation point stands still, a complete replica stays so if its report
+        // confirms it, even if that report is from before the last plan.
+        let stands_still = truncation == self.truncation;
+        let trusts_absent = flaw == Some(ShardFlaw::AbsentReplicasCount);
+        let stays = |member: &NodeId| {
+            shard.complete.contains(member) && (trusts_absent || self.confirms(reports, *member, span))
+        };
+        let is_complete = |member: &NodeId| has_reached_point(member) || (stands_still && stays(member));
+        let mut complete: BTreeSet<NodeId> = replicas.iter().copied().filter(is_complete).collect();
+
+        // Damaged replicas do not count as complete, so that the last sound one cannot be removed.
+        // Without a sound one they do count, because they are the best that is left.
+        if !complete.is_subset(damaged) {
+            complete.retain(|member| !damaged.contains(member));
+        }
+        complete
+    }
+
     /// Whether the reports confirm all replicas that this map has as complete.
     pub(crate) fn is_confirmed_by(&self, reports: &BTreeMap<NodeId, &Report>) -> bool {
         self.iter().all(|(span, shard)| shard.complete.iter().all(|id| self.confirms(reports, *id, &span)))
@@ -171,7 +193,7 @@ impl ShardMap {
 
     /// Whether a member reports that it has a span on disk up to the truncation point.
     fn confirms(&self, reports: &BTreeMap<NodeId, &Report>, member: NodeId, span: &Span) -> bool {
-        reports.get(&member).and_then(|report| report.persisted_for(span)) >= Some(self.truncation)
+        reports.get(&member).is_some_and(|report| report.has_on_disk(span, self.truncation))
     }
 
     pub(super) fn settle(&mut self, settlement: Settlement) -> Result<(), ShardError> {
@@ -186,6 +208,21 @@ impl ShardMap {
         }
         self.truncation = self.truncation.max(settlement.truncation);
         Ok(())
+    }
+}
+
+impl ReportedShard<'_> {
+    /// The last entry that a majority of the shard's replicas has on disk.
+    fn persisted_by_majority(&self, reports: &BTreeMap<NodeId, &Report>, flaw: Option<ShardFlaw>) -> Index {
+        let of_replicas = self.replicas.iter().filter_map(|member| self.persisted.get(member).copied());
+        let of_all = reports.values().map(|report| report.persisted);
+        let majority = self.replicas.len() / 2 + 1;
+        match flaw {
+            Some(ShardFlaw::LogForgetsWhatVotersHave) => of_all.max().unwrap_or_default(),
+            Some(ShardFlaw::LogForgetsWhatOneReplicaHas) => reached_by(1, of_replicas),
+            Some(ShardFlaw::LogForgetsWhatFormerReplicaHad) => reached_by(majority, of_all),
+            _ => reached_by(majority, of_replicas),
+        }
     }
 }
 

@@ -54,48 +54,103 @@ fn decoded<T: Codec + Default>(stored: Option<Bytes>) -> Result<T, StoreError> {
 /// the mark gets the last one's time. After a large step, the marks from the future are dropped,
 /// and a [`Setback`] stays in their place.
 pub(crate) fn add<K: Kv>(store: &mut Store<K>, mut mark: Mark) -> Result<(), StoreError> {
-    let page = |store: &Store<K>, number| decoded::<Vec<Mark>>(store.meta(&page_name(number))?);
-    let (mut first, mut end): (u64, u64) = decoded(store.meta(META_TIMES)?)?;
-    let mut marks = if first < end { page(store, end - 1)? } else { Vec::new() };
-    if marks.last().is_some_and(|last| last.revision >= mark.revision) {
+    let mut pages = Pages::open(store)?;
+    if pages.last_mark().is_some_and(|last| last.revision >= mark.revision) {
         return Ok(());
     }
 
-    // This is used only if the loop drops marks, of which the newest goes first.
-    let last_dropped_millis = marks.last().map_or(0, |last| last.millis);
-    let mut first_dropped_millis = None;
-    while let Some(dropped) = marks.pop_if(|last| last.millis > mark.millis.saturating_add(SKEW_MILLIS_MAX)) {
-        first_dropped_millis = Some(dropped.millis);
-        if marks.is_empty() {
-            end -= 1;
-            store.set_meta(&page_name(end), None);
-            marks = if first < end { page(store, end - 1)? } else { Vec::new() };
-        }
+    pages.drop_future_marks(store, mark)?;
+    if let Some(last) = pages.last_mark() {
+        mark.millis = mark.millis.max(last.millis);
     }
-    if let Some(first_dropped_millis) = first_dropped_millis {
-        let Mark { millis, revision } = mark;
-        let kept_revision = marks.last().map_or(0, |last| last.revision);
-        Setback { first_dropped_millis, last_dropped_millis, millis, kept_revision, revision }
-            .add_to(store)?;
+    if pages.last_page.len().is_multiple_of(PAGE_MARKS) {
+        // The last page is full, or there is none.
+        pages.begin_page(store)?;
     }
 
-    mark.millis = mark.millis.max(marks.last().map_or(0, |last| last.millis));
-    if marks.len() % PAGE_MARKS == 0 {
-        // The last page is full, or there is none. A new one may take the place of old ones.
-        marks = Vec::new();
-        end += 1;
-        let compacted = store.compacted();
-        let is_compacted = |marks: Vec<Mark>| marks.iter().all(|mark| mark.revision < compacted);
-        while end - first > PAGES_MAX || (end - first > PAGES_MIN && is_compacted(page(store, first)?)) {
-            store.set_meta(&page_name(first), None);
-            first += 1;
-        }
-    }
-
-    marks.push(mark);
-    store.set_meta(&page_name(end - 1), Some(marks.to_bytes()));
-    store.set_meta(META_TIMES, Some((first, end).to_bytes()));
+    pages.last_page.push(mark);
+    store.set_meta(&page_name(pages.end - 1), Some(pages.last_page.to_bytes()));
+    store.set_meta(META_TIMES, Some((pages.first, pages.end).to_bytes()));
     Ok(())
+}
+
+fn read_page<K: Kv>(store: &Store<K>, number: u64) -> Result<Vec<Mark>, StoreError> {
+    decoded(store.meta(&page_name(number))?)
+}
+
+/// The pages of a store while a mark is added. Their numbers are `first..end`.
+struct Pages {
+    first: u64,
+    end: u64,
+    /// The marks of the page `end - 1`; empty if there is no page.
+    last_page: Vec<Mark>,
+}
+
+impl Pages {
+    fn open<K: Kv>(store: &Store<K>) -> Result<Pages, StoreError> {
+        let (first, end): (u64, u64) = decoded(store.meta(META_TIMES)?)?;
+        let mut pages = Pages { first, end, last_page: Vec::new() };
+        pages.read_last_page(store)?;
+        Ok(pages)
+    }
+
+    fn read_last_page<K: Kv>(&mut self, store: &Store<K>) -> Result<(), StoreError> {
+        self.last_page = if self.first < self.end { read_page(store, self.end - 1)? } else { Vec::new() };
+        Ok(())
+    }
+
+    fn last_mark(&self) -> Option<Mark> {
+        self.last_page.last().copied()
+    }
+
+    /// Drops the marks that are more than `SKEW_MILLIS_MAX` ahead of `new`, the newest first. If
+    /// there are any, it records a setback.
+    fn drop_future_marks<K: Kv>(&mut self, store: &mut Store<K>, new: Mark) -> Result<(), StoreError> {
+        let Some(newest) = self.last_mark() else { return Ok(()) };
+        let millis_max = new.millis.saturating_add(SKEW_MILLIS_MAX);
+        let mut oldest_dropped = None;
+        while let Some(dropped) = self.last_page.pop_if(|last| last.millis > millis_max) {
+            oldest_dropped = Some(dropped);
+            if self.last_page.is_empty() {
+                self.end -= 1;
+                store.set_meta(&page_name(self.end), None);
+                self.read_last_page(store)?;
+            }
+        }
+
+        let Some(oldest_dropped) = oldest_dropped else { return Ok(()) };
+        let setback = Setback {
+            first_dropped_millis: oldest_dropped.millis,
+            last_dropped_millis: newest.millis,
+            millis: new.millis,
+            kept_revision: self.last_mark().map_or(0, |last| last.revision),
+            revision: new.revision,
+        };
+        setback.add_to(store)
+    }
+
+    /// Begins an empty last page, and removes the old pages that are not needed any more.
+    fn begin_page<K: Kv>(&mut self, store: &mut Store<K>) -> Result<(), StoreError> {
+        self.last_page = Vec::new();
+        self.end += 1;
+        while self.can_drop_first_page(store)? {
+            store.set_meta(&page_name(self.first), None);
+            self.first += 1;
+        }
+        Ok(())
+    }
+
+    /// Whether there are too many pages, or more than enough of which the first is all compacted.
+    fn can_drop_first_page<K: Kv>(&self, store: &Store<K>) -> Result<bool, StoreError> {
+        let count = self.end - self.first;
+        if count > PAGES_MAX {
+            return Ok(true);
+        }
+        if count <= PAGES_MIN {
+            return Ok(false);
+        }
+        Ok(read_page(store, self.first)?.iter().all(|mark| mark.revision < store.compacted()))
+    }
 }
 
 /// Removes all marks. Without later ones, the last would stand for all later times.

@@ -4,6 +4,14 @@
 //! was the first, the marks after the step have times that are too early, and a time that the clock
 //! has gone back over would lead to changes that were made after it. So such a time is refused.
 //!
+//! For example, with a mark in each second, the clock goes back from 1,000 s to 200 s. The marks
+//! that are more than a minute ahead of it are dropped: those from 261 s to 1,000 s. The times from
+//! 200 s on are then in doubt, up to the first new mark beyond 1,000 s.
+//!
+//! There is one exception. A clock that was a year ahead for a moment must not block the year that
+//! it has skipped. So the times before the first dropped mark are accepted as long as the clock has
+//! not passed the last dropped one.
+//!
 //! Earlier versions drop the same marks, and carry this list along unread.
 
 use std::fmt;
@@ -51,11 +59,12 @@ impl Setback {
     /// Whether this step may make the time `asked` lead to changes that were made after it.
     /// `marked` is the time of the last mark up to `asked`, and `now` is the present time.
     pub fn puts_in_doubt(&self, asked: u64, marked: u64, now: u64) -> bool {
-        // The clock may have leapt ahead again at any time before its first mark beyond the step.
-        let is_within = asked >= self.millis && marked <= self.last_dropped_millis;
-        // A clock that was a year ahead for a moment must not block the year that it has skipped.
-        let is_skipped = asked < self.first_dropped_millis && now <= self.last_dropped_millis;
-        is_within && !is_skipped
+        // The doubt ends only with the first mark beyond the dropped ones, because the clock may
+        // have leapt ahead again at any time before that mark.
+        let is_within_step = asked >= self.millis && marked <= self.last_dropped_millis;
+        // This is the exception for a clock that was far ahead for a moment.
+        let was_skipped = asked < self.first_dropped_millis && now <= self.last_dropped_millis;
+        is_within_step && !was_skipped
     }
 
     /// Whether the mark of a revision was dropped, so that the next one does not have its time.

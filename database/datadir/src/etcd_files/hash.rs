@@ -1,8 +1,9 @@
 //! The hash that etcd's `HashKV` would give for the content of a store.
 //!
-//! It is the CRC-32C of the word `key` and of that bucket's entries up to a revision. Of those up
-//! to the compacted revision, only the versions count that are still the newest of their keys.
-//! If no key exists at all, etcd counts every version that the compaction has kept.
+//! etcd keeps its history in a bucket named `key`, with one entry for each change. The hash is the
+//! CRC-32C of that name and of the entries up to a revision. Of those up to the compacted revision,
+//! only the *live* versions count, which are still the newest of their keys. If no key exists at
+//! all, etcd counts every version that the compaction has kept.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -13,7 +14,11 @@ use synod_storage::kv::Reader;
 use synod_storage::mvcc::{KeyChange, View};
 
 use super::export::{ExportError, SORT_BYTES_MAX, push, visit_changes};
-use super::sorter::Sorter;
+use super::sorter::{Sorted, Sorter};
+
+/// The position of the last change of each key, from the compacted revision on; empty before the
+/// first compaction. A position is a revision and a number within it, compared in that order.
+type LastChanges = HashMap<Box<[u8]>, (i64, i64)>;
 
 /// Hashes up to a revision (0 or less: the newest). Large stores are sorted in `directory`. The
 /// keys that have changed since the compaction stay in memory. `marks` are the entries of etcd's
@@ -30,8 +35,7 @@ pub fn etcd_hash<S: Reader>(
     let compacted = view.compacted();
     let revision = view.resolve(requested)?;
     let mut sorter = Sorter::new(directory, SORT_BYTES_MAX);
-    // The position of the last change of each key, from the compacted revision on.
-    let mut last_changes = HashMap::new();
+    let mut last_changes = LastChanges::new();
     let mut add = |change: KeyChange| {
         let main = change.kv.mod_revision;
         if main > revision {
@@ -46,24 +50,29 @@ pub fn etcd_hash<S: Reader>(
     };
     marks.iter().cloned().try_for_each(&mut add)?;
     view.changes(add)?;
+    hash_changes(&sorter.finish(), &last_changes, compacted)
+}
 
+/// Hashes those of the changes that etcd counts, in the order of their positions.
+fn hash_changes(changes: &Sorted, last_changes: &LastChanges, compacted: i64) -> Result<u32, ExportError> {
     // Whether any key exists is known only at the end, so both hashes are computed.
     let mut hash = crc32c::crc32c(b"key");
     let mut hash_if_empty = hash;
     let mut is_empty = true;
-    visit_changes(&sorter.finish(), |at, value| {
+    visit_changes(changes, |at, value| {
         let key = KeyValue::decode(value.clone()).map_err(std::io::Error::other)?.key;
         // Whether this version is the newest of its key at the requested revision. Before the first
         // compaction that makes no difference, and every version counts as live.
         let is_live = !at.deleted && last_changes.get(&key[..]).is_none_or(|last| *last <= (at.main, at.sub));
         let append = |hash| crc32c::crc32c_append(crc32c::crc32c_append(hash, &at.encode()), &value);
+        let is_after_compaction = at.main > compacted;
         if is_live {
             is_empty = false;
         }
-        if at.main > compacted || is_live {
+        if is_after_compaction || is_live {
             hash = append(hash);
         }
-        if is_empty && (at.main > compacted || !at.deleted) {
+        if is_empty && (is_after_compaction || !at.deleted) {
             hash_if_empty = append(hash_if_empty);
         }
         Ok(())

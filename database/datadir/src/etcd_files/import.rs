@@ -3,6 +3,9 @@
 //! An import has two steps. [`EtcdFile::begin_import`] takes the users and the leases, and
 //! [`EtcdFile::import_keys`] takes the history. An interrupted import continues after its last
 //! durable change. The [parent module](super) describes the buckets.
+//!
+//! The bucket `key` is the history. The key of each of its entries is a `RevisionKey`: the revision
+//! (`main`), the index within it (`sub`), and a flag for a deletion. Its value has the user's key.
 
 use std::cell::RefCell;
 use std::fs::{File, TryLockError};
@@ -229,35 +232,33 @@ impl EtcdFile {
         let reader = self.reader()?;
         let damaged = |error| self.damaged(error);
         let refused = |error| self.refused(error);
-        let main_of = |key: &[u8]| RevisionKey::decode(key).map_or(0, |at| at.main);
+        // Every key sorts before the byte 255, so this skips to the bucket's last page.
         let newest = reader.bucket_near(b"key", &[u8::MAX]).map_err(damaged)?.last();
-        let newest_revision = newest.transpose().map_err(damaged)?.map_or(0, |(key, _)| main_of(&key));
-        // The key of the last entry that an interrupted import has added; empty if there is none.
-        // With the mark of a deletion, it does not sort before any key of that revision and index.
-        let done =
-            importing.last_change().map(|(main, sub)| RevisionKey { main, sub: sub.into(), deleted: true });
-        let done = done.map_or_else(Vec::new, RevisionKey::encode);
+        let newest_revision = newest.transpose().map_err(damaged)?.map_or(0, |(key, _)| revision_of(&key));
+        let imported_up_to = last_imported_key(&importing);
         let meta = self.read_meta()?;
 
-        let mut revision = meta.compacted;
+        // The store must reach this revision even if no imported change has it.
+        let mut revision_min = meta.compacted;
         let mut bytes = 0;
         let mut report_at = REPORT_BYTES;
-        for entry in reader.bucket_near(b"key", &done).map_err(damaged)? {
+        for entry in reader.bucket_near(b"key", &imported_up_to).map_err(damaged)? {
             let (key, value) = entry.map_err(damaged)?;
-            if key[..] <= done[..] {
+            if key[..] <= imported_up_to[..] {
                 continue;
             }
             bytes += (key.len() + value.len()) as u64;
             let change = self.change_of(&key, value)?;
             if only_raises_revision(&change) {
-                revision = revision.max(change.kv.mod_revision);
+                revision_min = revision_min.max(change.kv.mod_revision);
                 self.marks.borrow_mut().push(change);
                 continue;
             }
             importing.add(&change).map_err(refused)?;
             if bytes >= report_at {
                 report_at = bytes + REPORT_BYTES;
-                if observer(ImportProgress { revision: main_of(&key), newest_revision, bytes }).is_break() {
+                let progress = ImportProgress { revision: revision_of(&key), newest_revision, bytes };
+                if observer(progress).is_break() {
                     importing.persist().map_err(refused)?;
                     return Err(interrupted(&self.path));
                 }
@@ -265,7 +266,7 @@ impl EtcdFile {
         }
 
         let last = (raft::Index(meta.index.max(index_min)), raft::Term(meta.term));
-        importing.into_founding(revision, last).map_err(refused)
+        importing.into_founding(revision_min, last).map_err(refused)
     }
 
     /// Decodes an entry of the bucket `key`. One that only raises the revision has an empty key.
@@ -442,6 +443,7 @@ impl EtcdFile {
         Reader::open(&self.file).map_err(|error| self.damaged(error))
     }
 
+    /// The error for a page that cannot be read or decoded.
     pub(super) fn damaged(&self, error: BboltError) -> RestoreError {
         match error {
             BboltError::Read { source, .. } => file_error(&self.path)(source),
@@ -449,6 +451,7 @@ impl EtcdFile {
         }
     }
 
+    /// The error for a failure of the store that is being filled.
     pub(super) fn refused(&self, error: StoreError) -> RestoreError {
         match error {
             StoreError::Snapshot(found) => self.broken(&found),
@@ -456,6 +459,7 @@ impl EtcdFile {
         }
     }
 
+    /// The error for invalid content, which `found` describes.
     pub(super) fn broken(&self, found: &str) -> RestoreError {
         RestoreError::broken(&self.path, found)
     }
@@ -471,6 +475,20 @@ struct Meta {
     index: u64,
     term: u64,
     compacted: i64,
+}
+
+/// The revision in a key of the bucket `key`; 0 if that is malformed.
+fn revision_of(key: &[u8]) -> i64 {
+    RevisionKey::decode(key).map_or(0, |at| at.main)
+}
+
+/// The key in the bucket `key` up to which an interrupted import has added all entries. Without
+/// such entries it is empty, and so sorts before all keys.
+fn last_imported_key<K: Kv>(importing: &Importing<K>) -> Vec<u8> {
+    let Some((main, sub)) = importing.last_change() else { return Vec::new() };
+    // The flag of a deletion is a suffix. With it, the key covers that entry whether or not it was
+    // a deletion.
+    RevisionKey { main, sub: sub.into(), deleted: true }.encode()
 }
 
 /// An entry without any value only raises the revision: `etcdutl snapshot restore --bump-revision`

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::path::Path;
 
+use bytes::Bytes;
 use prost::Message as _;
 use synod_api::mvccpb::KeyValue;
 
@@ -52,9 +53,8 @@ impl EtcdFile {
         let reader = self.reader()?;
         let damaged = |error| self.damaged(error);
         let mut status = SnapshotStatus { bytes: reader.pages_bytes(), ..SnapshotStatus::default() };
-        let mut keys = HashSet::new();
         let mut version = String::new();
-        let mut oversized = Oversized::default();
+        let mut changes = ChangeFigures::default();
         for bucket in reader.names().map_err(damaged)? {
             status.hash = crc32c::crc32c_append(status.hash, &bucket);
             for entry in reader.bucket(&bucket).map_err(damaged)? {
@@ -65,25 +65,46 @@ impl EtcdFile {
                 if bucket == "meta" && key == STORAGE_VERSION {
                     version = String::from_utf8_lossy(&value).into_owned();
                 } else if bucket == "key" {
-                    let at = RevisionKey::decode(&key);
-                    status.revision = at.map_or(0, |at| at.main);
-                    let change = KeyValue::decode(value.clone()).map_err(|error| {
-                        self.broken(&format!(
-                            "the change at revision {} is damaged: {error}",
-                            status.revision
-                        ))
-                    })?;
-                    oversized.check(&change.key, value.len(), status.revision);
-                    if at.is_some_and(|at| at.deleted) {
-                        keys.remove(&change.key[..]);
-                    } else if !change.key.is_empty() {
-                        // A slice would keep its whole page in memory. The entry by which a restore
-                        // raises the revision has no key.
-                        keys.insert(change.key.to_vec());
-                    }
+                    changes.add(&key, &value).map_err(|reason| self.broken(&reason))?;
                 }
             }
         }
-        Ok(SnapshotSummary { status, keys: Some(keys.len() as u64), version, oversized: oversized.refusal() })
+        status.revision = changes.revision;
+        let keys = Some(changes.present_keys.len() as u64);
+        Ok(SnapshotSummary { status, keys, version, oversized: changes.oversized.refusal() })
+    }
+}
+
+/// The figures of etcd's bucket `key`. Each of its entries is one change, and they come in the
+/// order of their revisions.
+#[derive(Default)]
+struct ChangeFigures {
+    /// The revision of the last change.
+    revision: i64,
+    /// The clients' keys that exist after that change.
+    present_keys: HashSet<Vec<u8>>,
+    oversized: Oversized,
+}
+
+impl ChangeFigures {
+    /// Adds an entry, whose key is an encoded `RevisionKey` and whose value is an encoded
+    /// `KeyValue`.
+    fn add(&mut self, entry_key: &[u8], entry_value: &Bytes) -> Result<(), String> {
+        let position = RevisionKey::decode(entry_key);
+        self.revision = position.map_or(0, |position| position.main);
+        let change = KeyValue::decode(entry_value.clone())
+            .map_err(|error| format!("the change at revision {} is damaged: {error}", self.revision))?;
+        self.oversized.check(&change.key, entry_value.len(), self.revision);
+
+        let is_deletion = position.is_some_and(|position| position.deleted);
+        // The entry by which a restore raises the revision has no key.
+        let has_key = !change.key.is_empty();
+        if is_deletion {
+            self.present_keys.remove(&change.key[..]);
+        } else if has_key {
+            // The key is copied, because a slice would keep its whole page in memory.
+            self.present_keys.insert(change.key.to_vec());
+        }
+        Ok(())
     }
 }

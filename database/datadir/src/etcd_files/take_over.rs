@@ -2,12 +2,18 @@
 //!
 //! The data of one member is the cluster's if no other member has ever voted with it, or if all
 //! were restored from one snapshot and never served. Otherwise another member may know more, and
-//! the operator has to choose.
+//! the operator has to choose. A cluster *has served* if it has ever elected a leader.
 //!
 //! The new member is made beside etcd's, from the database file and the end of the log. An import
 //! that was interrupted continues if the database file is unchanged. Then etcd's directory is
 //! renamed, and stays for the way back. The next start completes what a crash leaves undone after
 //! that.
+//!
+//! | after the step | `member` | `member.from-etcd` (*fresh*) | `member.etcd` (*kept*) |
+//! |---|---|---|---|
+//! | the import | etcd's | the new member | - |
+//! | the first renaming | - | the new member | etcd's |
+//! | the second renaming | the new member | - | etcd's |
 //!
 //! The cluster keeps its id, so no number that clients have seen may fall. The term and the index
 //! come from etcd's log: the database file has no term in 3.4, and lags behind in all versions.
@@ -279,16 +285,15 @@ impl<'a> TakeOver<'a> {
 
     fn run(&self, observer: Observer<'_>) -> Result<Option<TakenOver>, TakeOverError> {
         let taken = |revision, notes| Ok(Some(TakenOver { revision, kept: self.kept.clone(), notes }));
-        // A crash came after etcd's directory was renamed, and before the new one took its place.
-        if !self.member.exists() && identity::exists(&self.fresh) && self.kept.exists() {
+        if !self.member.exists() && self.is_between_renamings() {
             self.move_in()?;
             return taken(None, Vec::new());
         }
         if !has_data_of_etcd(self.data_dir) {
             return Ok(None);
         }
-        // After such a crash, etcd has been started and has made a new `member`.
-        if identity::exists(&self.fresh) && self.kept.exists() {
+        // etcd has been started after the crash, and has made a new `member`.
+        if self.is_between_renamings() {
             return Err(TakeOverError::Kept(self.kept.clone()));
         }
         if let Some(wal_dir) = &self.wal_dir {
@@ -297,12 +302,7 @@ impl<'a> TakeOver<'a> {
         check_movable(&self.member, |from, to| fs::rename(from, to))?;
 
         let Some((file, log)) = self.open(observer)? else {
-            tracing::warn!(kept = %self.kept.display(), "etcd was stopped before it stored anything: beginning without data");
-            self.rename_earlier_files()?;
-            fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
-            if let Some(wal_dir) = &self.wal_dir {
-                wal_dir.set_aside(KEPT)?;
-            }
+            self.set_blank_files_aside()?;
             return Ok(None);
         };
         let mut notes = Vec::new();
@@ -326,6 +326,24 @@ impl<'a> TakeOver<'a> {
         taken(Some(restored.revision), notes)
     }
 
+    /// Whether a crash came after etcd's directory was renamed, and before the new one took its
+    /// place.
+    fn is_between_renamings(&self) -> bool {
+        identity::exists(&self.fresh) && self.kept.exists()
+    }
+
+    /// Moves away the files of an etcd that has stored nothing, so that the member begins without
+    /// data.
+    fn set_blank_files_aside(&self) -> Result<(), TakeOverError> {
+        tracing::warn!(kept = %self.kept.display(), "etcd was stopped before it stored anything: beginning without data");
+        self.rename_earlier_files()?;
+        fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
+        if let Some(wal_dir) = &self.wal_dir {
+            wal_dir.set_aside(KEPT)?;
+        }
+        Ok(())
+    }
+
     /// Gives etcd's files of an earlier take-over the next free number.
     fn rename_earlier_files(&self) -> Result<(), RestoreError> {
         let wal_dir = self.wal_dir.as_ref().map(|wal_dir| &*wal_dir.path);
@@ -346,7 +364,7 @@ impl<'a> TakeOver<'a> {
         let path = placeholder::path(&self.member);
         let usual = self.member.join("wal");
         let given = self.wal_dir.as_ref().map_or(&usual, |wal_dir| &wal_dir.path);
-        // The flag may be new, to give Synod's log a disk of its own.
+        // The flag `--wal-dir` may be new, to give Synod's log a disk of its own.
         let log_path = [given, &usual].into_iter().find(|path| EtcdLog::exists(path));
         if log_path.is_none() && fs::metadata(&path).is_ok_and(|file| file.len() == 0) {
             return Ok(None);
@@ -366,7 +384,8 @@ impl<'a> TakeOver<'a> {
         if log.as_ref().is_none_or(|log| log.last.max(log.committed) == 0) && file.is_blank()? {
             return Ok(None);
         }
-        // If the flag names another place, a log that ends before the file is only a remnant.
+        // A log that is not at the given place, and ends before the database file, is only a
+        // remnant.
         let log = log.filter(|log| log_path == Some(given) || log.last >= applied);
         let log = log.ok_or_else(|| TakeOverError::NoLog { log: given.clone(), file: path })?;
         if !log.continues(applied) {
@@ -434,7 +453,8 @@ impl<'a> TakeOver<'a> {
         // Members that never served are taken over one by one, and must all begin at one index.
         let index_min = if log.has_served { log.last.max(log.committed) } else { 0 };
         let mut founding = file.import_keys(importing, index_min, observer)?;
-        if !replay::apply(file, log, &mut founding)? {
+        let has_applied_log = replay::apply(file, log, &mut founding)?;
+        if !has_applied_log {
             return Err(TakeOverError::Behind(self.data_dir.to_owned()));
         }
 
@@ -453,6 +473,8 @@ impl<'a> TakeOver<'a> {
         let quota_note =
             new_member::check_new_store(engine, self.quota_bytes).map_err(|error| file.refused(error))?;
         notes.extend(quota_note);
+
+        // The store is complete, so the member's other files are written.
         let source = self.fresh.join(SOURCE);
         removal::remove(&source, Proof::Unfinished).map_err(file_error(&source))?;
         let config = self.config(log, cluster);

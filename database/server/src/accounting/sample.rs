@@ -9,6 +9,9 @@
 //! reduction changes its weight by less than that of one kept row. That holds for every way to
 //! group the keys, which can therefore be chosen later (Cohen, Cormode and Duffield,
 //! "Structure-aware sampling", VLDB 2011).
+//!
+//! For example, four rows have the chance 0.5 each, and the sum begins at 0.2. It reaches 0.7, 1.2,
+//! 1.7 and 2.2, so the second and the fourth row are kept, with their amounts doubled.
 
 use std::cmp::Ordering;
 
@@ -182,7 +185,10 @@ impl Sample {
             }
             let places_left = self.size.saturating_sub(weights.len() - light_rows);
             let next = light_weight / places_left as f64;
-            if !(f64::MIN_POSITIVE..certain_from).contains(&next) {
+            // The range also excludes 0, infinity and NaN, which result if no weight or no place is
+            // left.
+            let has_fallen = (f64::MIN_POSITIVE..certain_from).contains(&next);
+            if !has_fallen {
                 return weights.iter().map(|weight| (weight / certain_from).min(1.0)).collect();
             }
             certain_from = next;

@@ -24,7 +24,7 @@ pub fn consistency(serializable: bool) -> Consistency {
 pub fn read_only(request: &pb::TxnRequest) -> Option<Consistency> {
     let mut reads = Reads::default();
     let only_reads = reads.visit(request);
-    only_reads.then(|| consistency(reads.some && !reads.linearizable))
+    only_reads.then(|| consistency(reads.has_range && !reads.has_linearizable_range))
 }
 
 /// Converts the response to a range request.
@@ -106,19 +106,17 @@ fn operation_response(response: mvcc::ResponseOp) -> pb::ResponseOp {
 /// The reads that were found in a transaction so far.
 #[derive(Default)]
 struct Reads {
-    /// There is at least one.
-    some: bool,
-    /// At least one of them is linearizable.
-    linearizable: bool,
+    has_range: bool,
+    has_linearizable_range: bool,
 }
 
 impl Reads {
-    /// Returns `false` if the transaction writes.
+    /// Notes the ranges of a transaction and of those nested in it. Returns `false` if it writes.
     fn visit(&mut self, request: &pb::TxnRequest) -> bool {
         request.success.iter().chain(&request.failure).all(|op| match &op.request {
             Some(Request::RequestRange(range)) => {
-                self.some = true;
-                self.linearizable |= !range.serializable;
+                self.has_range = true;
+                self.has_linearizable_range |= !range.serializable;
                 true
             }
             Some(Request::RequestTxn(txn)) => self.visit(txn),

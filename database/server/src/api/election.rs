@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
-use synod_storage::mvcc::{EventKind, KeyRange};
+use synod_storage::mvcc::{EventKind, KeyRange, Revision};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -122,49 +122,79 @@ impl<B: MemberApi> ElectionService<B> {
         observer: &mpsc::Sender<Result<Bytes, E>>,
     ) -> Result<(), Status> {
         let prefix = queue::prefix(&request.name);
-        let send = async |header, kv| {
-            let message = pb::LeaderResponse { header, kv: Some(kv) }.encode_to_vec();
-            self.0.metrics.rpc.streams().observe_responses.add(1);
-            observer
-                .send(Ok(message.into()))
-                .await
-                .map_err(|_| Status::cancelled("the observer has gone away"))
-        };
         // Each turn finds the leader's key, and follows it until it is deleted. It also begins
         // again when a watch says that the keys have to be read again.
-        'leader: loop {
+        loop {
             let (header, first) = self.read(queue::first(&prefix)).await?;
-            let mut next_revision = header.map_or(0, |header| header.revision) + 1;
+            let next_revision = header.map_or(0, |header| header.revision) + 1;
             let leader = match first {
                 Some(first) => {
                     let key = first.key.clone();
-                    send(header, first).await?;
-                    key
+                    self.send_response(header, first, observer).await?;
+                    Some(SentLeader { key, next_revision })
                 }
-                // Nobody leads, so the first key that is put into the queue is the leader's.
-                None => {
-                    let mut changes = Changes::new(&self.0, [queue::range(&prefix)], next_revision, false);
-                    loop {
-                        let Some(event) = changes.next().await? else { continue 'leader };
-                        if event.kind == EventKind::Put {
-                            let key = event.kv.key.clone();
-                            next_revision = event.kv.mod_revision + 1;
-                            send(self.0.header(event.kv.mod_revision), convert::key_value(event.kv)).await?;
-                            break key;
-                        }
-                    }
-                }
+                None => self.send_next_leader(queue::range(&prefix), next_revision, observer).await?,
             };
-
-            let leader = KeyRange { key: leader, end: Bytes::new() };
-            let mut changes = Changes::new(&self.0, [leader], next_revision, false);
-            while let Some(event) = changes.next().await?
-                && event.kind == EventKind::Put
-            {
-                send(self.0.header(event.kv.mod_revision), convert::key_value(event.kv)).await?;
+            if let Some(leader) = leader {
+                self.send_new_values(leader, observer).await?;
             }
         }
     }
+
+    /// Waits for a key to be put into an `empty_queue`, and sends it, because the first key is the
+    /// leader's. `None` if the keys have to be read again.
+    async fn send_next_leader<E>(
+        &self,
+        empty_queue: KeyRange,
+        from: Revision,
+        observer: &mpsc::Sender<Result<Bytes, E>>,
+    ) -> Result<Option<SentLeader>, Status> {
+        let mut changes = Changes::new(&self.0, [empty_queue], from, false);
+        while let Some(event) = changes.next().await? {
+            if event.kind == EventKind::Put {
+                let key = event.kv.key.clone();
+                let revision = event.kv.mod_revision;
+                self.send_response(self.0.header(revision), convert::key_value(event.kv), observer).await?;
+                return Ok(Some(SentLeader { key, next_revision: revision + 1 }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Sends each new value of a leader, until its key is deleted or has to be read again.
+    async fn send_new_values<E>(
+        &self,
+        leader: SentLeader,
+        observer: &mpsc::Sender<Result<Bytes, E>>,
+    ) -> Result<(), Status> {
+        let key = KeyRange { key: leader.key, end: Bytes::new() };
+        let mut changes = Changes::new(&self.0, [key], leader.next_revision, false);
+        while let Some(event) = changes.next().await?
+            && event.kind == EventKind::Put
+        {
+            let header = self.0.header(event.kv.mod_revision);
+            self.send_response(header, convert::key_value(event.kv), observer).await?;
+        }
+        Ok(())
+    }
+
+    async fn send_response<E>(
+        &self,
+        header: Option<ResponseHeader>,
+        kv: KeyValue,
+        observer: &mpsc::Sender<Result<Bytes, E>>,
+    ) -> Result<(), Status> {
+        let message = pb::LeaderResponse { header, kv: Some(kv) }.encode_to_vec();
+        self.0.metrics.rpc.streams().observe_responses.add(1);
+        observer.send(Ok(message.into())).await.map_err(|_| Status::cancelled("the observer has gone away"))
+    }
+}
+
+/// A leader of which the observer has been told.
+struct SentLeader {
+    key: Bytes,
+    /// The first revision whose changes of that key the observer has not got.
+    next_revision: Revision,
 }
 
 /// The status of an observer's stream that ends before its client ends it.

@@ -57,16 +57,7 @@ impl<B: MemberApi> KvService<B> {
         self.check_range(&request)?;
         let consistency = convert::consistency(request.serializable);
         let range = convert::range_request(request);
-        // As in etcd, a sort target is accepted if it comes without an order.
-        let unsorted = RangeRequest { sort_target: SortTarget::Key, ..range.clone() };
-        let is_ordered = range.sort_order == SortOrder::Descend
-            || (range.sort_order == SortOrder::Ascend && range.sort_target != SortTarget::Key);
-        // A range that is not ordered can only fail to be pageable by a filter. For a single key
-        // neither an order nor a filter is an obstacle.
-        if (is_ordered || !unsorted.is_pageable()) && !range.range.is_single() {
-            let option = if is_ordered { "custom sort orders" } else { "revision filters" };
-            return Err(Status::unimplemented(format!("RangeStream does not support {option}")));
-        }
+        check_streamable(&range)?;
         // Errors of sending are ignored: if the receiver is gone, so is the client.
         Ok(async move {
             let send_all = async {
@@ -152,4 +143,25 @@ impl<B: MemberApi> KvService<B> {
         }
         Ok(pb::CompactionResponse { header: self.0.header(applied.revision) })
     }
+}
+
+/// Refuses the options that RangeStream does not support.
+fn check_streamable(range: &RangeRequest) -> Result<(), Status> {
+    // For a single key neither an order nor a filter is an obstacle.
+    if range.range.is_single() {
+        return Ok(());
+    }
+    let unsupported = |option: &str| Status::unimplemented(format!("RangeStream does not support {option}"));
+    // As in etcd, a sort target is accepted if it comes without an order.
+    let has_custom_order = range.sort_order == SortOrder::Descend
+        || (range.sort_order == SortOrder::Ascend && range.sort_target != SortTarget::Key);
+    if has_custom_order {
+        return Err(unsupported("custom sort orders"));
+    }
+    // Without its sort target, only a filter can keep this range from being pageable.
+    let unsorted = RangeRequest { sort_target: SortTarget::Key, ..range.clone() };
+    if !unsorted.is_pageable() {
+        return Err(unsupported("revision filters"));
+    }
+    Ok(())
 }

@@ -122,35 +122,36 @@ impl<B: MemberApi> MaintenanceService<B> {
             pb::AlarmType::Nospace => Some(AlarmKind::NoSpace),
             pb::AlarmType::Corrupt => Some(AlarmKind::Corrupt),
         };
-        let alarm = named.map(|kind| Alarm { member_id: request.member_id, kind });
-        if request.action() != AlarmAction::Get {
-            // An alarm can keep everybody from writing.
-            self.0.check_root().await?;
-        }
-
-        let raised = self.0.backend.alarms();
         // The alarms for the response: those that are listed, or the one that is changed.
-        let alarms: Vec<Alarm> = match request.action() {
-            AlarmAction::Get => {
-                raised.into_iter().filter(|alarm| named.is_none_or(|kind| kind == alarm.kind)).collect()
-            }
-            AlarmAction::Activate => alarm.into_iter().collect(),
-            AlarmAction::Deactivate => alarm.into_iter().filter(|alarm| raised.contains(alarm)).collect(),
+        let alarms: Vec<Alarm> = if request.action() == AlarmAction::Get {
+            let raised = self.0.backend.alarms();
+            raised.into_iter().filter(|alarm| named.is_none_or(|kind| kind == alarm.kind)).collect()
+        } else {
+            let alarm = named.map(|kind| Alarm { member_id: request.member_id, kind });
+            let raises = request.action() == AlarmAction::Activate;
+            self.change_alarm(alarm, raises).await?.into_iter().collect()
         };
-        if request.action() != AlarmAction::Get {
-            for alarm in &alarms {
-                self.0.backend.set_alarm(*alarm, request.action() == AlarmAction::Activate).await?;
-            }
-            if !alarms.is_empty() && self.0.backend.members(Consistency::Serializable).await?.len() > 1 {
-                tokio::time::sleep(ALARM_SPREADS_IN).await;
-            }
-        }
 
         let alarms = alarms
             .into_iter()
             .map(|alarm| pb::AlarmMember { member_id: alarm.member_id, alarm: alarm_type(alarm.kind).into() })
             .collect();
         Ok(pb::AlarmResponse { header: self.0.header_now(), alarms })
+    }
+
+    /// Raises or lowers an alarm, and returns it. Returns `None` if there is none, or if the one to
+    /// lower is not raised.
+    async fn change_alarm(&self, alarm: Option<Alarm>, raises: bool) -> Result<Option<Alarm>, Status> {
+        // An alarm can keep everybody from writing.
+        self.0.check_root().await?;
+        let raised = self.0.backend.alarms();
+        let Some(alarm) = alarm.filter(|alarm| raises || raised.contains(alarm)) else { return Ok(None) };
+        self.0.backend.set_alarm(alarm, raises).await?;
+        let has_peers = self.0.backend.members(Consistency::Serializable).await?.len() > 1;
+        if has_peers {
+            tokio::time::sleep(ALARM_SPREADS_IN).await;
+        }
+        Ok(Some(alarm))
     }
 
     /// Returns the space of removed data to the file system. The answer has no header, as in etcd.

@@ -7,8 +7,8 @@
 //! backend's bounded queue.
 //!
 //! A watch has two ids: its *client id*, and a *backend id* that the session never uses again. So a
-//! client can reuse its own id as soon as it has canceled a watch. In the code, `watch` is usually
-//! the backend id.
+//! client can reuse its own id as soon as it has canceled a watch. The backend's controls and
+//! outputs have only backend ids.
 //!
 //! Clients match responses to creations by their order. So the refusal of a creation waits for the
 //! responses to those before it.
@@ -50,12 +50,11 @@ pub struct Session<B: MemberApi> {
     controls: Box<dyn WatchControls>,
     /// The watches by backend id.
     watches: BTreeMap<WatchId, Watch>,
-    /// The next backend id.
-    next_watch: WatchId,
+    next_backend_id: WatchId,
     /// From client ids to backend ids, without canceled watches.
-    ids: BTreeMap<WatchId, WatchId>,
+    backend_ids: BTreeMap<WatchId, WatchId>,
     /// The next client id for a watch whose client names none, unless it is taken.
-    next_id: WatchId,
+    next_client_id: WatchId,
     /// Creations without a response, in order.
     creations: VecDeque<Creation>,
     /// Responses that the connection has not taken.
@@ -82,8 +81,7 @@ pub enum Answer {
 
 /// The client's options for a watch.
 struct Watch {
-    /// The client's id.
-    id: WatchId,
+    client_id: WatchId,
     /// The prefix of its keys, for which its events are counted.
     prefix: Box<[u8]>,
     prev_kv: bool,
@@ -143,9 +141,9 @@ impl<B: MemberApi> Session<B> {
         Session {
             controls,
             watches: BTreeMap::new(),
-            next_watch: 0,
-            ids: BTreeMap::new(),
-            next_id: 0,
+            next_backend_id: 0,
+            backend_ids: BTreeMap::new(),
+            next_client_id: 0,
             creations: VecDeque::new(),
             answers: VecDeque::new(),
             uncounted_answers: 0,
@@ -211,34 +209,35 @@ impl<B: MemberApi> Session<B> {
                 self.creations.push_back(Creation::Refused(reason));
                 self.answer_refusals();
             }
-            Ok(id) => {
-                let watch = self.next_watch;
-                self.next_watch += 1;
-                self.ids.insert(id, watch);
-                let prefix = prefix_of(&request.key, &request.range_end);
-                self.watches.insert(
-                    watch,
-                    Watch {
-                        id,
-                        prefix: prefix[..prefix.len().min(KEY_BYTES_MAX)].into(),
-                        prev_kv: request.prev_kv,
-                        fragment: request.fragment,
-                        progress_notify: request.progress_notify,
-                        is_idle: true,
-                    },
-                );
-                self.edge.metrics.watchers.inc();
-                self.creations.push_back(Creation::Requested(watch));
-                self.send(WatchControl::Create(WatchCreate {
-                    id: watch,
-                    no_put: request.filters().any(|filter| filter == FilterType::Noput),
-                    no_delete: request.filters().any(|filter| filter == FilterType::Nodelete),
-                    prev_kv: request.prev_kv,
-                    start_revision: request.start_revision,
-                    range: watch_range(request.key, request.range_end),
-                }));
-            }
+            Ok(client_id) => self.add_watch(client_id, request),
         }
+    }
+
+    /// Enters an admitted watch under a new backend id, and asks the backend for it.
+    fn add_watch(&mut self, client_id: WatchId, request: pb::WatchCreateRequest) {
+        let backend_id = self.next_backend_id;
+        self.next_backend_id += 1;
+        self.backend_ids.insert(client_id, backend_id);
+        let prefix = prefix_of(&request.key, &request.range_end);
+        let watch = Watch {
+            client_id,
+            prefix: prefix[..prefix.len().min(KEY_BYTES_MAX)].into(),
+            prev_kv: request.prev_kv,
+            fragment: request.fragment,
+            progress_notify: request.progress_notify,
+            is_idle: true,
+        };
+        self.watches.insert(backend_id, watch);
+        self.edge.metrics.watchers.inc();
+        self.creations.push_back(Creation::Requested(backend_id));
+        self.send(WatchControl::Create(WatchCreate {
+            id: backend_id,
+            no_put: request.filters().any(|filter| filter == FilterType::Noput),
+            no_delete: request.filters().any(|filter| filter == FilterType::Nodelete),
+            prev_kv: request.prev_kv,
+            start_revision: request.start_revision,
+            range: watch_range(request.key, request.range_end),
+        }));
     }
 
     /// The client id of a new watch, or why it is refused.
@@ -273,21 +272,21 @@ impl<B: MemberApi> Session<B> {
 
         // The id 0 leaves the choice to the server.
         if request.watch_id != 0 {
-            let taken = self.ids.contains_key(&request.watch_id);
+            let taken = self.backend_ids.contains_key(&request.watch_id);
             return if taken { Err(errors::watch::DUPLICATE_ID.into()) } else { Ok(request.watch_id) };
         }
-        while self.ids.contains_key(&self.next_id) {
-            self.next_id += 1;
+        while self.backend_ids.contains_key(&self.next_client_id) {
+            self.next_client_id += 1;
         }
-        let id = self.next_id;
-        self.next_id += 1;
-        Ok(id)
+        let client_id = self.next_client_id;
+        self.next_client_id += 1;
+        Ok(client_id)
     }
 
-    fn cancel(&mut self, id: WatchId) {
+    fn cancel(&mut self, client_id: WatchId) {
         // An unknown or canceled watch gets no further response.
-        if let Some(watch) = self.ids.remove(&id) {
-            self.send(WatchControl::Cancel(watch));
+        if let Some(backend_id) = self.backend_ids.remove(&client_id) {
+            self.send(WatchControl::Cancel(backend_id));
         }
     }
 
@@ -295,15 +294,15 @@ impl<B: MemberApi> Session<B> {
     /// requested that.
     pub fn notify_progress(&mut self) {
         let mut idle = Vec::new();
-        for watch in self.ids.values() {
-            let Some(state) = self.watches.get_mut(watch) else { continue };
-            if state.is_idle && state.progress_notify {
-                idle.push(*watch);
+        for backend_id in self.backend_ids.values() {
+            let Some(watch) = self.watches.get_mut(backend_id) else { continue };
+            if watch.is_idle && watch.progress_notify {
+                idle.push(*backend_id);
             }
-            state.is_idle = true;
+            watch.is_idle = true;
         }
-        for watch in idle {
-            self.send(WatchControl::Progress(Some(watch)));
+        for backend_id in idle {
+            self.send(WatchControl::Progress(Some(backend_id)));
         }
     }
 
@@ -314,24 +313,24 @@ impl<B: MemberApi> Session<B> {
             WatchOutput::Events { id, revision, events } => self.events(id, revision, &events, encoded),
             WatchOutput::Canceled { id, revision, reason } => self.canceled(id, revision, reason),
             WatchOutput::Progress { id, revision } => {
-                let id = match id {
+                let client_id = match id {
                     None => NO_WATCH,
-                    Some(watch) => match self.watches.get(&watch) {
-                        Some(watch) => watch.id,
+                    Some(backend_id) => match self.watches.get(&backend_id) {
+                        Some(watch) => watch.client_id,
                         None => return,
                     },
                 };
-                self.answers.push_back(Answer::Own(self.answer(id, revision)));
+                self.answers.push_back(Answer::Own(self.answer(client_id, revision)));
             }
         }
     }
 
-    fn created(&mut self, watch: WatchId, revision: Revision) {
-        let id = match (self.creations.pop_front(), self.watches.get(&watch)) {
-            (Some(Creation::Requested(first)), Some(state)) if first == watch => state.id,
-            _ => panic!("the backend must answer creations in their order, but answered watch {watch}"),
+    fn created(&mut self, backend_id: WatchId, revision: Revision) {
+        let client_id = match (self.creations.pop_front(), self.watches.get(&backend_id)) {
+            (Some(Creation::Requested(first)), Some(watch)) if first == backend_id => watch.client_id,
+            _ => panic!("the backend must answer creations in their order, but answered watch {backend_id}"),
         };
-        let answer = pb::WatchResponse { created: true, ..self.answer(id, revision) };
+        let answer = pb::WatchResponse { created: true, ..self.answer(client_id, revision) };
         self.answers.push_back(Answer::Own(answer));
         self.answer_refusals();
     }
@@ -351,17 +350,23 @@ impl<B: MemberApi> Session<B> {
         }
     }
 
-    fn events(&mut self, watch: WatchId, revision: Revision, events: &Arc<[Event]>, encoded: &mut Encoded) {
+    fn events(
+        &mut self,
+        backend_id: WatchId,
+        revision: Revision,
+        events: &Arc<[Event]>,
+        encoded: &mut Encoded,
+    ) {
         self.controls.taken_events(events.len());
-        let Some(watch) = self.watches.get_mut(&watch) else { return };
+        let Some(watch) = self.watches.get_mut(&backend_id) else { return };
         watch.is_idle = false;
-        let Watch { id, prev_kv, fragment, .. } = *watch;
+        let Watch { client_id, prev_kv, fragment, .. } = *watch;
         let shared = encoded.of(events, prev_kv);
         if let Some(account) = self.edge.backend.account() {
             account.count_events(&watch.prefix, events.len(), shared.len());
         }
 
-        let answer = self.answer(id, revision);
+        let answer = self.answer(client_id, revision);
         if fragment && answer.encoded_len() + shared.len() > self.edge.limits.watch_response_bytes_max {
             let events = events.iter().map(|event| convert::event(event, prev_kv)).collect();
             let mut parts = VecDeque::new();
@@ -376,21 +381,21 @@ impl<B: MemberApi> Session<B> {
         }
     }
 
-    fn canceled(&mut self, watch: WatchId, revision: Revision, reason: WatchEnd) {
-        let Some(Watch { id, .. }) = self.watches.remove(&watch) else { return };
+    fn canceled(&mut self, backend_id: WatchId, revision: Revision, reason: WatchEnd) {
+        let Some(Watch { client_id, .. }) = self.watches.remove(&backend_id) else { return };
         // A newer watch may have the client id already.
-        if self.ids.get(&id) == Some(&watch) {
-            self.ids.remove(&id);
+        if self.backend_ids.get(&client_id) == Some(&backend_id) {
+            self.backend_ids.remove(&client_id);
         }
         self.edge.metrics.watchers.dec();
         let answer = match reason {
-            WatchEnd::Asked => self.answer(id, revision),
+            WatchEnd::Asked => self.answer(client_id, revision),
             // As in etcd, without a revision in the header and without a reason.
             WatchEnd::Compacted(compact_revision) => {
-                pb::WatchResponse { compact_revision, ..self.answer(id, 0) }
+                pb::WatchResponse { compact_revision, ..self.answer(client_id, 0) }
             }
             WatchEnd::Refused(cancel_reason) => {
-                pb::WatchResponse { cancel_reason, ..self.answer(id, revision) }
+                pb::WatchResponse { cancel_reason, ..self.answer(client_id, revision) }
             }
         };
         self.answers.push_back(Answer::Own(pb::WatchResponse { canceled: true, ..answer }));

@@ -56,8 +56,8 @@ impl ForceInquiry {
         let mut own = PeerData::default();
         own.is_forcing = true;
         let own = Arc::new(Mutex::new(own));
-        let told = Arc::clone(&own);
-        let transport = early_port::listen(&config, &tls, sockets, runtime, move || lock(&told).clone())?;
+        let answer = Arc::clone(&own);
+        let transport = early_port::listen(&config, &tls, sockets, runtime, move || lock(&answer).clone())?;
         Ok(ForceInquiry { config, tls, own, transport })
     }
 

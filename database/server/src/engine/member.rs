@@ -13,6 +13,7 @@ use synod_database::node::{Command, Message, Node, NodeConfig, Reply, Write};
 use synod_database::replica::{Replica, last_entry};
 use synod_database::{Attributes, GroupConfig, raft};
 use synod_datadir::lives::LivesFile;
+use synod_datadir::membership::Membership;
 use synod_datadir::outcomes::OutcomesFile;
 use synod_datadir::{DataDir, Engine, MemberConfig, StartError, founding, panic_text, records_of};
 use synod_machine::{NodeId, Ticket};
@@ -144,6 +145,31 @@ impl Drop for Threads {
     }
 }
 
+/// What the data directory shows about this start of a member.
+struct StartKind {
+    /// Whether it is the first start, and the store is empty.
+    is_new: bool,
+    /// Whether it is the first start, and founds a cluster instead of joining one.
+    is_founding: bool,
+}
+
+impl StartKind {
+    fn of(saved: &[Write], replica: &Replica<Engine>, membership: &Membership) -> StartKind {
+        // Each start writes a `Boot` to the log. An empty store alone does not prove that the
+        // member is new: that of an older version may be empty too, if all its entries are still in
+        // the log.
+        let has_started_before = saved.iter().any(|write| matches!(write, Write::Boot { .. }));
+        if has_started_before {
+            return StartKind { is_new: false, is_founding: false };
+        }
+        // A first start founds a cluster if the store came with data, as after a restore, or if the
+        // list of members has never changed. A member that joins has an empty store and a changed
+        // list.
+        let is_store_empty = replica.point().index.0 == 0;
+        StartKind { is_new: is_store_empty, is_founding: !is_store_empty || membership.index == 0 }
+    }
+}
+
 impl Member {
     /// Starts a member. The order matters:
     /// 1. The data directory is checked. A member that has lost data must not meet a peer as a
@@ -190,6 +216,8 @@ impl Member {
     ) -> Result<Member, StartError> {
         let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max, zone, .. } = options;
         let config = Arc::new(config);
+
+        // Step 1 of the list at `Member::start`: the data directory, and the node from its content.
         let commit_seconds = metrics.backend_commit_seconds.clone();
         let open = || synod_datadir::open(&config, move |took| commit_seconds.observe(took.as_secs_f64()));
         let opened = super::early_port::answer_during(&config, &tls, &peer_sockets, open)?;
@@ -203,15 +231,7 @@ impl Member {
         }
         replica.set_replace_after(votes.replace_after);
 
-        // Each start writes a `Boot` to the log. An empty store alone does not prove that the
-        // member is new: that of an older version may be empty too, if all its entries are still in
-        // the log.
-        let is_first_start = !saved.iter().any(|write| matches!(write, Write::Boot { .. }));
-        let is_new = is_first_start && replica.point().index.0 == 0;
-        // A first start founds a cluster if the store came with data, as after a restore, or if the
-        // list of members has never changed. A member that joins has an empty store and a changed
-        // list.
-        let is_founding = is_first_start && (!is_new || opened.membership.index == 0);
+        let StartKind { is_new, is_founding } = StartKind::of(&saved, &replica, &opened.membership);
         let convert_after = store_format::at_start(&views, options.store_format, is_new);
         let is_recovering = opened.lives.guard.condition != Condition::Sound;
         let mut node_config = node_config(&config, retained_entries_max)?;
@@ -220,6 +240,7 @@ impl Member {
         node_config.remnant = opened.remnant;
         let node = Node::new(node_config, opened.boot);
 
+        // Step 2: the new life, and the state that the threads and the API share.
         founding::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved, options.learners_max.unwrap_or(1));
         let records = records_of(&log);
@@ -254,9 +275,11 @@ impl Member {
         });
         publish_replica(&shared, &replica);
         // The member is new until the cluster has the id of this data directory, its `home`.
-        let known = shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
-        shared.members.set_new(known != Some(directory_id));
+        let published_home =
+            shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
+        shared.members.set_new(published_home != Some(directory_id));
 
+        // Steps 3 to 5: the transport, the threads, the watchdog and the tasks.
         let transport =
             Arc::new(start_transport(&config, tls.clone(), &peer_sockets, directory_id, &shared, runtime)?);
         let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), monitors: Vec::new() };
@@ -265,13 +288,11 @@ impl Member {
         let segment_progress = Arc::clone(log.preparation());
         member.start_threads(node, saved, log, replica, reporter)?;
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
-        let rate = options.scrub_bytes_per_second.unwrap_or(SCRUB_BYTES_PER_SECOND);
-        let data_dir = member.config.data_dir.clone();
-        member
-            .start_monitor("synod-scrub", move |shared, ended| scrub::run(shared, &data_dir, rate, ended))?;
+        member.start_scrubber(options.scrub_bytes_per_second.unwrap_or(SCRUB_BYTES_PER_SECOND))?;
         member.start_tasks(directory_id, tls, convert_after, runtime);
-        let keeping = history::run(member.handle(), options.revision_times, is_founding && !is_recovering);
-        member.spawn_task("keeping history", keeping, runtime);
+        let history_task =
+            history::run(member.handle(), options.revision_times, is_founding && !is_recovering);
+        member.spawn_task("keeping history", history_task, runtime);
         if opened.may_be_behind && !is_recovering {
             tracing::info!("{}", freshness::BEHIND);
         }
@@ -325,6 +346,13 @@ impl Member {
     fn start_watchdog(&mut self, storage: [Arc<Progress>; 2], runtime: &Handle) -> Result<(), StartError> {
         let watchdog = Watchdog::new(self.handle(), storage, runtime.clone());
         self.start_monitor("synod-watch", move |_, ended| watchdog.run(ended))
+    }
+
+    fn start_scrubber(&mut self, bytes_per_second: u64) -> Result<(), StartError> {
+        let data_dir = self.config.data_dir.clone();
+        self.start_monitor("synod-scrub", move |shared, ended| {
+            scrub::run(shared, &data_dir, bytes_per_second, ended)
+        })
     }
 
     /// Starts a [`Monitor`]. `run` must return when the sender of its channel is dropped.
@@ -493,14 +521,14 @@ fn start_transport(
     transport.peers = shared.members.peers(config);
     // These handles answer questions at the peer port. They have no transport, since that is only
     // being built.
-    let asked = MemberHandle::for_member(Arc::clone(config), Arc::clone(shared), Weak::new());
-    let served = asked.clone();
-    transport.introduction = Introduction::new(move || asked.introduction().into())
-        .with_documents(move |path| served.peer_document(path));
+    let for_introduction = MemberHandle::for_member(Arc::clone(config), Arc::clone(shared), Weak::new());
+    let for_documents = for_introduction.clone();
+    transport.introduction = Introduction::new(move || for_introduction.introduction().into())
+        .with_documents(move |path| for_documents.peer_document(path));
 
     let greeter = Arc::new(Admission::new(Arc::clone(config), Arc::clone(shared)));
     let shared = Arc::clone(shared);
-    let known = Arc::clone(config);
+    let config = Arc::clone(config);
     let admission = Arc::clone(&greeter);
     let deliver = move |delivery| {
         let input = match delivery {
@@ -521,7 +549,7 @@ fn start_transport(
                 return;
             }
             Delivery::Removed { peer } => {
-                let peer = shared.members.state().describe(&known, peer);
+                let peer = shared.members.state().describe(&config, peer);
                 tracing::warn!(peer, "a peer reports that this member was removed");
                 shared.members.removal_reported.send_replace(true);
                 return;

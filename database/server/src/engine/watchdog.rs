@@ -11,6 +11,8 @@
 //! - A part that is stalled for longer than its timeout is reported in the log, by probes,
 //!   `synod status` and metrics. The node is told too, so that it can hand over its leadership and
 //!   send its clients away.
+//! - A part can also report a *trouble*, such as a read-only disk, which counts as a stall at once.
+//!   The report of either is a `Complaint`.
 //! - The parts are in an order in which each may wait for those before it. So the first stalled
 //!   part is the cause. A disk may recover. If the cause is not a disk, it is a bug, and the member
 //!   stops after a while.
@@ -89,6 +91,11 @@ impl Part {
             stalled: Duration::ZERO,
             stalled_first: Duration::ZERO,
         }
+    }
+
+    /// A part that never has work, so that only its trouble is reported.
+    fn without_steps(name: &'static str, trouble: impl FnMut() -> Option<String> + Send + 'static) -> Part {
+        Part::new(name, "", Duration::MAX, || None).with_trouble(trouble)
     }
 
     fn fatal_after(self, time: Duration) -> Part {
@@ -174,23 +181,24 @@ impl Watchdog {
         let [segments, store] = storage;
         let timeout = TIMEOUT_MIN.max(handle.config.election * TIMEOUT_ELECTIONS);
         let long = timeout * LONG_TIMEOUT_FACTOR;
-        let [disk, apply, core, data] = [(); 4].map(|()| Arc::clone(&handle.shared));
+        // Each closure below needs its own reference to the shared state.
+        let [for_log, for_apply, for_core, for_data] = [(); 4].map(|()| Arc::clone(&handle.shared));
         let views = handle.shared.store.views.clone();
         let metrics = Arc::clone(&handle.shared.metrics);
         // The part "io" covers the member's own runtime, and the further threads for clients.
-        let mut first = responses_of(runtime);
-        let mut others = responses_of_all(move || metrics.health.io_threads().clone());
-        let responses = now_and_then(move || first().or(others()));
+        let mut own_runtime = responses_of(runtime);
+        let mut client_threads = responses_of_all(move || metrics.health.io_threads().clone());
+        let responses = now_and_then(move || own_runtime().or(client_threads()));
         let space = Arc::clone(&handle.shared.store.space);
 
         let parts = Parts(vec![
             // An idle member would notice a read-only file system only at its next write.
-            Part::new("disk", "", long, || None).with_trouble(move || space.read_only_complaint()),
+            Part::without_steps("disk", move || space.read_only_complaint()),
             Part::new("segments", "the disk has not prepared the log's next segment", long, move || {
                 segments.steps()
             }),
             Part::new(LOG_PART, "a write to the log has not completed", timeout, move || {
-                disk.disk.progress().steps()
+                for_log.disk.progress().steps()
             }),
             Part::new("store", "the store has not flushed its changes to disk", long, move || store.steps())
                 .with_retries(move || {
@@ -202,16 +210,17 @@ impl Watchdog {
                     Some((format!("the store fails at {}: {}", trouble.doing, trouble.cause), trouble.since))
                 }),
             Part::new("apply", "committed entries have not been applied", long, move || {
-                apply.apply.progress().steps()
+                for_apply.apply.progress().steps()
             })
             .fatal_after(FATAL_APPLY_AFTER),
-            Part::new(CORE_PART, "consensus has stood still", timeout, move || core.core.progress().steps())
-                .fatal_after(FATAL_AFTER),
+            Part::new(CORE_PART, "consensus has stood still", timeout, move || {
+                for_core.core.progress().steps()
+            })
+            .fatal_after(FATAL_AFTER),
             Part::new("io", "a thread that serves sockets has not answered", long, responses)
                 .fatal_after(FATAL_AFTER),
-            // This part has no steps. It is the last, since it is never the cause of another's
-            // stall.
-            Part::new(DATA_PART, "", long, || None).with_trouble(move || data.damage.complaint()),
+            // This part is the last, since it is never the cause of another's stall.
+            Part::without_steps(DATA_PART, move || for_data.damage.complaint()),
         ]);
         Watchdog { handle, parts, is_unfit: false, collector_fails: false }
     }

@@ -5,6 +5,12 @@
 //! here gets as `http`. It passes the client's events to [`Calls::handle_event`]. Whatever a call
 //! waits for is a future in `pending`, whose result comes back to [`Calls::handle_completed`].
 //!
+//! A gRPC call goes through `start`, which checks its head, and `admit`, which gives it its first
+//! state in `open`. Between the two it may wait as `Early`. Most calls then collect their only
+//! request message as `Receiving`, until `respond` (`unary.rs`) takes it. A watch and a keep-alive
+//! of leases take a stream of requests instead (`streaming.rs`). Requests without gRPC are *plain*,
+//! and are kept apart (`plain.rs`).
+//!
 //! Received bytes count against the client's window until they are *released*. A member *sheds* its
 //! clients while it is stalled and the others can serve without it: it ends their calls, and makes
 //! them connect to another member.
@@ -462,22 +468,19 @@ impl<B: MemberApi> Calls<B> {
             Some(CallState::Receiving(request)) => {
                 http.release(stream, data.len());
                 let limits = &self.dispatch.edge.limits;
-                let known_bytes = request.bytes;
                 // A revision that ends a large lease needs more room than any client's request.
                 let bytes_max = if is_from_standby { CHANGE_BYTES_MAX } else { limits.message_bytes_max() };
-                let mut pushed = request.push(data, bytes_max);
-                self.partial_bytes += request.bytes - known_bytes;
-                if pushed.is_ok() && !ended && self.partial_bytes > limits.partial_request_bytes_max {
-                    pushed = Err(errors::TOO_MANY_REQUESTS.status());
-                }
+                let bytes_before = request.bytes;
+                let pushed = request.push(data, bytes_max);
+                self.partial_bytes += request.bytes - bytes_before;
+                let is_connection_full = self.partial_bytes > limits.partial_request_bytes_max;
 
                 match pushed {
-                    Err(status) => {
-                        if let Some(call) = self.remove(stream) {
-                            self.reject(http, stream, call.rpc, &status);
-                        }
-                    }
+                    Err(status) => self.reject_open(http, stream, &status),
                     Ok(()) if ended => self.respond(http, stream),
+                    Ok(()) if is_connection_full => {
+                        self.reject_open(http, stream, &errors::TOO_MANY_REQUESTS.status());
+                    }
                     Ok(()) => {}
                 }
             }
@@ -514,6 +517,13 @@ impl<B: MemberApi> Calls<B> {
     fn reject(&self, http: &mut Connection, stream: StreamId, rpc: ActiveRpc, status: &Status) {
         self.dispatch.reject(rpc.method, status);
         end(http, stream, rpc, status);
+    }
+
+    /// As `reject`, for a call that is in `open`.
+    fn reject_open(&mut self, http: &mut Connection, stream: StreamId, status: &Status) {
+        if let Some(call) = self.remove(stream) {
+            self.reject(http, stream, call.rpc, status);
+        }
     }
 
     fn end_all(&mut self, http: &mut Connection, status: &Status, ends: impl Fn(&Call<B>) -> bool) {

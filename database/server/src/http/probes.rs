@@ -91,19 +91,7 @@ impl Check {
             }
             Check::Shards if edge.metrics.health.is_cut_off() => Err(crate::health::CUT_OFF.to_owned()),
             Check::Shards => Ok(()),
-            Check::DataCorruption => {
-                // The alarm of member 0 binds all members.
-                let own = [0, edge.backend.identity().member_id];
-                let binds =
-                    |alarm: &Alarm| alarm.kind == AlarmKind::Corrupt && own.contains(&alarm.member_id);
-                let corrupt = edge.backend.alarms().iter().any(binds);
-                let health = &edge.metrics.health;
-                match health.damage() {
-                    _ if corrupt => Err("alarm activated: CORRUPT".to_owned()),
-                    Some(damage) if health.is_shedding() => Err(damage.to_string()),
-                    _ => Ok(()),
-                }
-            }
+            Check::DataCorruption => check_corruption(edge),
             Check::SerializableRead => read(edge, Consistency::Serializable).await,
             Check::ReadOrDamage if edge.metrics.health.damage().is_some() => Ok(()),
             Check::ReadOrDamage => read(edge, Consistency::Serializable).await,
@@ -139,6 +127,7 @@ pub async fn respond<B: MemberApi>(edge: &Edge<B>, call: &PlainCall) -> Response
         "/health" => health(edge, uri).await,
         "/version" => plain::document("application/json", edge.backend.etcd_version().document()),
         "/metrics" => metrics(edge, headers).await,
+        // A path such as `/health/x` gets here too. It names no check, so the answer is 404.
         _ => {
             let (name, all) = match probe {
                 "livez" => ("livez", Check::LIVE),
@@ -296,6 +285,21 @@ fn gzip(text: &str) -> Vec<u8> {
 fn check_progress<B: MemberApi>(edge: &Edge<B>) -> Result<(), String> {
     let complaints: Vec<String> = edge.metrics.health.stalls().iter().map(ToString::to_string).collect();
     if complaints.is_empty() { Ok(()) } else { Err(complaints.join("; ")) }
+}
+
+/// Fails if this member refuses clients because of the alarm CORRUPT, or sheds them and has damage.
+fn check_corruption<B: MemberApi>(edge: &Edge<B>) -> Result<(), String> {
+    // The alarm of member 0 binds all members.
+    let binding_ids = [0, edge.backend.identity().member_id];
+    let binds = |alarm: &Alarm| alarm.kind == AlarmKind::Corrupt && binding_ids.contains(&alarm.member_id);
+    if edge.backend.alarms().iter().any(binds) {
+        return Err("alarm activated: CORRUPT".to_owned());
+    }
+    let health = &edge.metrics.health;
+    match health.damage() {
+        Some(damage) if health.is_shedding() => Err(damage.to_string()),
+        _ => Ok(()),
+    }
 }
 
 async fn read<B: MemberApi>(edge: &Edge<B>, consistency: Consistency) -> Result<(), String> {

@@ -47,6 +47,12 @@ struct KeyPair {
     self_signed_years: Option<u32>,
 }
 
+/// How a member checks the other side's certificate.
+struct Verification {
+    trusted_authorities: Option<PathBuf>,
+    require_certificate: bool,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TlsVersion {
     V1_2,
@@ -55,6 +61,7 @@ enum TlsVersion {
 
 /// The names of the flags for one kind of listener.
 struct Names {
+    is_for_peers: bool,
     certificate: &'static str,
     private_key: &'static str,
     authorities: &'static str,
@@ -63,14 +70,14 @@ struct Names {
     /// Where the member keeps a certificate that it makes, as in etcd.
     folder: &'static str,
     revocation_list: &'static str,
-    /// A certificate and its key for dialing. Only peers have these flags, so `is_some` also tells
-    /// the two kinds apart.
+    /// A certificate and its key for dialing. Only peers have these flags.
     client_pair: Option<[&'static str; 2]>,
     common_names: &'static str,
     host_names: &'static str,
 }
 
 const CLIENTS: Names = Names {
+    is_for_peers: false,
     certificate: "cert-file",
     private_key: "key-file",
     authorities: "trusted-ca-file",
@@ -84,6 +91,7 @@ const CLIENTS: Names = Names {
 };
 
 const PEERS: Names = Names {
+    is_for_peers: true,
     certificate: "peer-cert-file",
     private_key: "peer-key-file",
     authorities: "peer-trusted-ca-file",
@@ -119,13 +127,15 @@ impl Reader<'_> {
         listeners: &[Listeners<'_>],
     ) -> Result<Option<TlsFiles>, ConfigError> {
         let Names { certificate, authorities, authentication, .. } = names;
-        let is_for_peers = names.client_pair.is_some();
         // The first flag that has a URL with TLS.
-        let secure = listeners.iter().find(|(_, urls)| urls.iter().any(|url| url.is_tls));
+        let https_flag =
+            listeners.iter().find(|(_, urls)| urls.iter().any(|url| url.is_tls)).map(|(flag, _)| *flag);
+        let has_https = https_flag.is_some();
+
         // Unlike the certificate for peers, that for clients has no use without an https URL. So
         // half of a pair is no error then.
-        let is_idle = secure.is_none() && !is_for_peers;
-        if is_idle && self.path(certificate).is_some() != self.path(names.private_key).is_some() {
+        let has_half_pair = self.path(certificate).is_some() != self.path(names.private_key).is_some();
+        if has_half_pair && !has_https && !names.is_for_peers {
             self.notes.push(format!(
                 "--{certificate} and --{} need each other. The one that is given is ignored, since no URL is https",
                 names.private_key
@@ -133,40 +143,27 @@ impl Reader<'_> {
             return Ok(None);
         }
 
-        let mut trusted_authorities = self.path(authorities);
-        let mut require_certificate = self.switch(authentication)? || trusted_authorities.is_some();
-        let Some(own) = self.pair(names, data_dir, secure.map(|(name, _)| *name))? else {
-            if require_certificate {
+        let requested = self.requested_verification(names)?;
+        let Some(own) = self.own_pair(names, data_dir, https_flag)? else {
+            if requested.require_certificate {
                 self.notes.push(format!(
                     "--{authorities} and --{authentication} have no effect without --{certificate}"
                 ));
             }
             return Ok(None);
         };
-        // No authority has signed the certificates that members make themselves.
+
         let is_self_signed = own.self_signed_years.is_some();
-        if require_certificate && is_self_signed && (is_for_peers || trusted_authorities.is_none()) {
-            self.notes.push(format!(
-                "--{authentication} has no effect with --{}, as in etcd: certificates are not checked",
-                names.automatic
-            ));
-            trusted_authorities = None;
-            require_certificate = false;
-        }
-        if require_certificate && trusted_authorities.is_none() && secure.is_some() {
+        let Verification { trusted_authorities, require_certificate } =
+            if is_self_signed { self.self_signed_verification(names, requested) } else { requested };
+        if require_certificate && trusted_authorities.is_none() && has_https {
             return Err(self.setting(authentication).refused(format_args!(
                 "needs --{authorities}, the CA certificates for verifying the other side"
             )));
         }
-        if secure.is_none() && !is_self_signed {
-            let (listen, _) = listeners[0];
-            // A member also sends its peer certificate on outgoing connections.
-            self.notes.push(match names.client_pair {
-                None => format!("--{certificate} is not used: --{listen} has no https URL"),
-                Some(_) => format!(
-                    "--{certificate} is used only for outgoing connections: --{listen} has no https URL"
-                ),
-            });
+        if !has_https && !is_self_signed {
+            let (listen_flag, _) = listeners[0];
+            self.notes.push(note_without_https(names, listen_flag));
         }
 
         let client_pair = match names.client_pair {
@@ -176,9 +173,9 @@ impl Reader<'_> {
         let revocation_list = self.path(names.revocation_list);
         let allowed_common_names = self.list(names.common_names);
         let allowed_host_names = self.list(names.host_names);
-        let is_choosy =
+        let is_restricted =
             revocation_list.is_some() || !allowed_common_names.is_empty() || !allowed_host_names.is_empty();
-        if is_choosy && !require_certificate {
+        if is_restricted && !require_certificate {
             return Err(self.setting(authentication).refused(format_args!(
                 "must be true, and --{authorities} must be set, to restrict or revoke certificates"
             )));
@@ -196,6 +193,27 @@ impl Reader<'_> {
         }))
     }
 
+    /// The checks that the flags ask for. Trusted authorities alone make a certificate required.
+    fn requested_verification(&self, names: &Names) -> Result<Verification, ConfigError> {
+        let trusted_authorities = self.path(names.authorities);
+        let require_certificate = self.switch(names.authentication)? || trusted_authorities.is_some();
+        Ok(Verification { trusted_authorities, require_certificate })
+    }
+
+    /// The checks of a member that makes its own certificate. No authority has signed such
+    /// certificates, so peers are never checked, and clients only if authorities are given.
+    fn self_signed_verification(&mut self, names: &Names, requested: Verification) -> Verification {
+        let can_check = !names.is_for_peers && requested.trusted_authorities.is_some();
+        if can_check || !requested.require_certificate {
+            return requested;
+        }
+        self.notes.push(format!(
+            "--{} has no effect with --{}, as in etcd: certificates are not checked",
+            names.authentication, names.automatic
+        ));
+        Verification { trusted_authorities: None, require_certificate: false }
+    }
+
     /// A certificate and its key, which need each other.
     fn given_pair(&self, names: [&'static str; 2]) -> Result<Option<(PathBuf, PathBuf)>, ConfigError> {
         match names.map(|name| self.path(name)) {
@@ -206,20 +224,20 @@ impl Reader<'_> {
         }
     }
 
-    /// The given files, or those that the member generates; `None` if there are neither. `secure`
-    /// names a flag with an https URL, if there is one, and then a certificate is required.
-    fn pair(
+    /// The given files, or those that the member generates; `None` if there are neither. If there
+    /// is a flag with an https URL, `https_flag` names it, and a certificate is required.
+    fn own_pair(
         &self,
         names: &'static Names,
         data_dir: &Path,
-        secure: Option<&'static str>,
+        https_flag: Option<&'static str>,
     ) -> Result<Option<KeyPair>, ConfigError> {
         let Names { certificate, private_key, .. } = names;
         if let Some((certificate, private_key)) = self.given_pair([certificate, private_key])? {
             return Ok(Some(KeyPair { certificate, private_key, self_signed_years: None }));
         }
         // A member without an https URL needs a certificate to dial the members that have one.
-        if (secure.is_some() || names.client_pair.is_some()) && self.switch(names.automatic)? {
+        if (https_flag.is_some() || names.is_for_peers) && self.switch(names.automatic)? {
             let years = self.number_or_default("self-signed-cert-validity", "a number of years")?;
             let folder = data_dir.join(names.folder);
             return Ok(Some(KeyPair {
@@ -228,7 +246,7 @@ impl Reader<'_> {
                 self_signed_years: Some(years),
             }));
         }
-        match secure {
+        match https_flag {
             None => Ok(None),
             // etcd's tests wait for this text.
             Some(listen @ "listen-metrics-urls") => Err(self.setting(listen).refused(
@@ -270,5 +288,16 @@ impl Reader<'_> {
             "TLS1.3" => Ok(Some(TlsVersion::V1_3)),
             _ => Err(setting.expected("TLS1.2 or TLS1.3")),
         }
+    }
+}
+
+/// The note for a given certificate although `listen_flag` has no https URL.
+fn note_without_https(names: &Names, listen_flag: &str) -> String {
+    let certificate = names.certificate;
+    if names.is_for_peers {
+        // A member also sends its peer certificate on outgoing connections.
+        format!("--{certificate} is used only for outgoing connections: --{listen_flag} has no https URL")
+    } else {
+        format!("--{certificate} is not used: --{listen_flag} has no https URL")
     }
 }

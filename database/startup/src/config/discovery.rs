@@ -40,9 +40,9 @@ pub fn resolve(settings: &Settings, resolver: &Resolver) -> Result<Settings, Con
         }
     }
     if members.is_empty() {
-        let [(with, _), (without, _)] = names;
-        let none = || format!("expected SRV records of {with} or {without}, found none");
-        return Err(domain.refused(problem.unwrap_or_else(none)).transient());
+        let [(tls_name, _), (plain_name, _)] = names;
+        let no_records = || format!("expected SRV records of {tls_name} or {plain_name}, found none");
+        return Err(domain.refused(problem.unwrap_or_else(no_records)).transient());
     }
 
     let ServeConfig { name, initial_advertise_peer_urls: advertised, .. } =

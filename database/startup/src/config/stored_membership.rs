@@ -39,18 +39,26 @@ const FOUNDING: &[&str] = &[
 pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
     // The configuration of any later start, in which the founding flags do not count. They may be
     // invalid, so they are used only if the directory gives no list of members.
-    let later = ServeConfig::from_settings(&settings.without(FOUNDING))?;
-    let data_dir = &later.config.data_dir;
-    // The reason why the stored members cannot be read; `None` if there simply are none.
-    let problem = match Membership::read(data_dir) {
-        Ok(Some(membership)) => return use_stored_members(settings, later, &membership),
-        Ok(None) => None,
-        Err(error) => Some(error.to_string()),
-    };
+    let later_start = ServeConfig::from_settings(&settings.without(FOUNDING))?;
+    match Membership::read(&later_start.config.data_dir) {
+        Ok(Some(membership)) => use_stored_members(settings, later_start, &membership),
+        Ok(None) => use_founding_flags(settings, later_start, None),
+        Err(error) => use_founding_flags(settings, later_start, Some(error.to_string())),
+    }
+}
+
+/// The configuration for a directory that gives no list of members. `read_error` says why its list
+/// cannot be read, and is `None` if it simply has none.
+fn use_founding_flags(
+    settings: &Settings,
+    later_start: Loaded,
+    read_error: Option<String>,
+) -> Result<Loaded, ConfigError> {
+    let data_dir = &later_start.config.data_dir;
     // Flags that list the members can stand in for the unreadable file.
     let lists_members =
         ["initial-cluster", "discovery-srv"].iter().any(|name| settings.given(name).is_some());
-    if let Some(problem) = &problem
+    if let Some(problem) = &read_error
         && !lists_members
     {
         return Err(ConfigError::general(problem));
@@ -60,15 +68,15 @@ pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
     let mut loaded = match resolved.and_then(|settings| ServeConfig::from_settings(&settings)) {
         // The founding flags are unusable, but not needed: etcd's data knows its members too, and
         // they are read once it is taken over.
-        Err(_) if has_data_of_etcd(data_dir) => return Ok(later),
+        Err(_) if has_data_of_etcd(data_dir) => return Ok(later_start),
         loaded => loaded?,
     };
     use_etcds_ids(&mut loaded.config);
-    if problem.is_some() {
+    if read_error.is_some() {
         // The id of a restored cluster does not follow from the flags.
         loaded.config.cluster_id = cluster_id_of(data_dir).unwrap_or(loaded.config.cluster_id);
     }
-    loaded.notes.extend(problem);
+    loaded.notes.extend(read_error);
     if loaded.config.has_identity() {
         // The directory belongs to a cluster already, so the member must not join. A version that
         // did not store the members has founded the cluster with these flags.
@@ -149,13 +157,13 @@ fn refuse_flags_of_another(
 ) -> Result<(), ConfigError> {
     let others = || members.iter().enumerate().filter(|(index, _)| *index != own).map(|(_, member)| member);
     let is_own = |setting: &Setting| setting.value == members[own].name;
-    let name = settings.given("name").filter(|name| !is_own(name));
-    let name = name.filter(|name| others().any(|other| other.name == name.value));
+    let changed_name = settings.given("name").filter(|name| !is_own(name));
+    let name_of_another = changed_name.filter(|name| others().any(|other| other.name == name.value));
     let urls = settings.given("initial-advertise-peer-urls");
-    let urls = urls.filter(|urls| {
+    let urls_of_another = urls.filter(|urls| {
         urls::parse_list(&urls.value).is_ok_and(|urls| others().any(|other| other.peer_urls == urls))
     });
-    match name.or(urls) {
+    match name_of_another.or(urls_of_another) {
         None => Ok(()),
         Some(setting) => Err(setting.refused(format_args!(
             "{:?} belongs to another member, but {} has the data of {}: give each member its own \

@@ -32,9 +32,10 @@ const WARNING_DAYS: i64 = 28;
 /// Registers the metric, and logs warnings for as long as the metrics exist.
 pub fn watch(config: &ServeConfig, metrics: &Metrics) {
     let expiries = Expiries::of(config);
-    if expiries.lock().is_empty() {
+    if expiries.refreshed_ports().is_empty() {
         return;
     }
+    // The metrics own the ports. The task has only a weak reference, so it ends after them.
     let watched = Arc::downgrade(&expiries.0);
     let help = "When the first certificate in the file of this flag expires, in seconds since 1970";
     metrics.register("synod_certificate_expiry_timestamp_seconds", help, expiries);
@@ -48,6 +49,7 @@ pub fn watch(config: &ServeConfig, metrics: &Metrics) {
     });
 }
 
+/// The metric, with the ports that have TLS.
 #[derive(Clone, Debug)]
 struct Expiries(Arc<Mutex<Vec<Port>>>);
 
@@ -69,6 +71,7 @@ struct File {
     warned: Option<i64>,
 }
 
+/// When a certificate expires. These are ordered by `time` first.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Expiry {
     time: ASN1Time,
@@ -84,7 +87,7 @@ impl Expiries {
     }
 
     /// Locks the ports, and reads their files again.
-    fn lock(&self) -> MutexGuard<'_, Vec<Port>> {
+    fn refreshed_ports(&self) -> MutexGuard<'_, Vec<Port>> {
         let mut ports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         ports.iter_mut().for_each(Port::refresh);
         ports
@@ -93,23 +96,9 @@ impl Expiries {
     /// The warnings that are due: one a day for each file.
     fn warnings(&self, now: ASN1Time) -> Vec<String> {
         let mut warnings = Vec::new();
-        for Port { tls, files } in self.lock().iter_mut() {
-            for File { flag, path, first, warned } in files {
-                let Some(Expiry { time, subject }) = first else { continue };
-                let days = (time.timestamp() - now.timestamp()).div_euclid(DAY_SECONDS);
-                if days >= WARNING_DAYS || *warned == Some(days) {
-                    continue;
-                }
-                *warned = Some(days);
-                let state = if days < 0 { "has expired" } else { "expires soon" };
-                let remedy = match tls.self_signed_years {
-                    Some(_) if *path == tls.certificate => "Delete the file and restart, to get a new one",
-                    _ => "Renew it; the member reads the new file without a restart",
-                };
-                let path = path.display();
-                warnings.push(format!(
-                    "a certificate {state}: {subject:?} in {path} (--{flag}) is valid until {time}. {remedy}"
-                ));
+        for Port { tls, files } in self.refreshed_ports().iter_mut() {
+            for file in files {
+                warnings.extend(file.take_warning(tls, now));
             }
         }
         warnings
@@ -118,7 +107,7 @@ impl Expiries {
 
 impl EncodeMetric for Expiries {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
-        for file in self.lock().iter().flat_map(|port| &port.files) {
+        for file in self.refreshed_ports().iter().flat_map(|port| &port.files) {
             if let Some(first) = &file.first {
                 encoder.encode_family(&[("flag", file.flag)])?.encode_gauge(&first.time.timestamp())?;
             }
@@ -148,7 +137,8 @@ impl Port {
     /// Takes over the expiries in the files, if they have changed and the files can be used.
     fn refresh(&mut self) {
         let found: Vec<_> = self.files.iter().map(|file| first_expiry(&file.path)).collect();
-        if self.files.iter().map(|file| &file.first).eq(&found) || !self.can_be_used() {
+        let is_unchanged = self.files.iter().map(|file| &file.first).eq(&found);
+        if is_unchanged || !self.can_be_used() {
             return;
         }
         for (file, first) in self.files.iter_mut().zip(found) {
@@ -170,6 +160,29 @@ impl Port {
         });
         let accepting = TlsFiles { require_certificate: false, ..self.tls.clone() };
         dialing.iter().chain([&accepting]).all(|files| server_tls(files).is_ok())
+    }
+}
+
+impl File {
+    /// The warning that is due for this file of `tls`, if any. It then counts as given.
+    fn take_warning(&mut self, tls: &TlsFiles, now: ASN1Time) -> Option<String> {
+        let Expiry { time, subject } = self.first.as_ref()?;
+        let days_left = (time.timestamp() - now.timestamp()).div_euclid(DAY_SECONDS);
+        if days_left >= WARNING_DAYS || self.warned == Some(days_left) {
+            return None;
+        }
+        self.warned = Some(days_left);
+
+        let state = if days_left < 0 { "has expired" } else { "expires soon" };
+        let remedy = match tls.self_signed_years {
+            Some(_) if self.path == tls.certificate => "Delete the file and restart, to get a new one",
+            _ => "Renew it; the member reads the new file without a restart",
+        };
+        let flag = self.flag;
+        let path = self.path.display();
+        Some(format!(
+            "a certificate {state}: {subject:?} in {path} (--{flag}) is valid until {time}. {remedy}"
+        ))
     }
 }
 

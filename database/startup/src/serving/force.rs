@@ -4,7 +4,8 @@
 //! and `can_be_forced` is false until a start without the flag removes that mark.
 //!
 //! Before it acts, the member asks the others in an *inquiry* ([`ForceInquiry`]), and refuses if
-//! they object, for example because one has newer data.
+//! they object, for example because one has newer data. A directory without an *identity* has no
+//! member's data yet, so there is nothing to force.
 
 use synod_cli_support::Failure;
 use synod_server::engine::{
@@ -17,60 +18,68 @@ use super::{member, peer_files, peer_options, refusal, runtime_to_ask, sockets};
 use crate::config::cluster::ClusterState;
 use crate::config::serve::ServeConfig;
 
+// The notes that `force_new_cluster` returns for the user.
+const EMPTY_NOTE: &str = "\
+--force-new-cluster: the data directory is empty, so this member creates a cluster WITHOUT \
+DATA, as etcd does. If you expected data, stop the member and check --data-dir and its \
+disk";
+const IGNORED_NOTE: &str = "\
+--force-new-cluster is ignored, because an earlier start used it or the directory was just \
+restored. It works again after one start without it";
+const ONLY_MEMBER_NOTE: &str = "\
+--force-new-cluster: this member is now the only member of its cluster. Remove the flag, and \
+check its data with `synod scrub`. If it is damaged, the other members may have the only sound \
+copy, so take the lost keys from there first. Then delete the data directories of the other \
+members, and add them again";
+const ONLY_VOTER_NOTE: &str = "\
+--force-new-cluster: this member is now the only voter. The other members that run stay in the \
+cluster, and get votes when they have caught up. Remove the flag, and check the data with \
+`synod scrub --cluster`. If it is damaged, a member that was left out may have the only sound \
+copy, so take the lost keys from there first. Then delete the data directories of the members that \
+`synod member list` lacks, and add them again";
+
 /// Makes a member the only one of its cluster if its flag is set. Returns a note for the user.
 pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, Failure> {
     if !config.force_new_cluster {
         return Ok(None);
     }
     if !config.has_identity() && can_be_forced(&config.data_dir) {
-        return Ok(Some(
-            "--force-new-cluster: the data directory is empty, so this member creates a cluster WITHOUT \
-             DATA, as etcd does. If you expected data, stop the member and check --data-dir and its \
-             disk",
-        ));
+        return Ok(Some(EMPTY_NOTE));
     }
     if !can_be_forced(&config.data_dir) {
-        return Ok(Some(
-            "--force-new-cluster is ignored, because an earlier start used it or the directory was just \
-             restored. It works again after one start without it",
-        ));
+        return Ok(Some(IGNORED_NOTE));
     }
     let member = member(config)?;
-    let read = || data_to_force(&member).map_err(|error| refusal(config, &error.into()));
+    let read_own_data = || data_to_force(&member).map_err(|error| refusal(config, &error.into()));
     // A single member has nobody to ask. But `is_waiting` says that it cannot read a part of its
     // own log, and that error may pass.
-    if is_alone(&member) && read()?.is_waiting {
+    if is_alone(&member) && read_own_data()?.is_waiting {
         return Err(Failure::usage(format!(
             "--force-new-cluster: {}",
             ForceInquiry::unreadable_log(&member)
         )));
     }
     // The survivors are the other members that still run in a divided keyspace. They stay members.
-    let survivors = unless_refused(config, &member, read, || {
+    let force = || -> Result<_, Failure> {
         let survivors = runtime_to_ask()?.block_on(survivors(&member, &peer_options(config)?));
         force_new_cluster_with(&member, &survivors).map_err(|error| refusal(config, &error.into()))?;
         Ok(survivors)
-    })?;
-    Ok(Some(if survivors.is_empty() {
-        "--force-new-cluster: this member is now the only member of its cluster. Remove the flag, and \
-         check its data with `synod scrub`. If it is damaged, the other members may have the only sound \
-         copy, so take the lost keys from there first. Then delete the data directories of the other \
-         members, and add them again"
-    } else {
-        "--force-new-cluster: this member is now the only voter. The other members that run stay in the \
-         cluster, and get votes when they have caught up. Remove the flag, and check the data with \
-         `synod scrub --cluster`. If it is damaged, a member that was left out may have the only sound \
-         copy, so take the lost keys from there first. Then delete the data directories of the members that \
-         `synod member list` lacks, and add them again"
-    }))
+    };
+    let survivors = unless_refused(config, &member, read_own_data, force)?;
+    Ok(Some(if survivors.is_empty() { ONLY_MEMBER_NOTE } else { ONLY_VOTER_NOTE }))
 }
 
 /// Refuses `--force-new-cluster` without data if the flags name other members: their data is the
 /// cluster's, and this member's disk is probably not mounted.
 pub fn check_forced(config: &ServeConfig) -> Result<(), Failure> {
-    let is_alone = config.initial_cluster.len() == 1 && config.initial_cluster_state == ClusterState::New;
+    let names_only_itself =
+        config.initial_cluster.len() == 1 && config.initial_cluster_state == ClusterState::New;
     // A member that has set its directory aside has no data either, but its flag was used before.
-    if !config.force_new_cluster || is_alone || config.has_identity() || !can_be_forced(&config.data_dir) {
+    if !config.force_new_cluster
+        || names_only_itself
+        || config.has_identity()
+        || !can_be_forced(&config.data_dir)
+    {
         return Ok(());
     }
     Err(Failure::usage(format!(
@@ -126,16 +135,18 @@ fn unless_refused<T>(
     )
     .map_err(|error| refusal(config, &error.into()))?;
 
+    // Errors are passed along instead of returned, because the inquiry must be closed in any case.
     let own = read();
     let has_read_all = own.as_ref().is_ok_and(|own| !own.is_waiting);
-    let decided = own.and_then(|own| {
+    // If no member objects, this is a text that says what may be lost.
+    let stakes = own.and_then(|own| {
         let verdict = runtime.block_on(async {
             refuse_beside_etcd(config, member).await?;
             inquiry.decide(own).await
         });
         verdict.map_err(|reason| Failure::usage(format!("--force-new-cluster: {reason}")))
     });
-    let forced = decided.and_then(|stakes| {
+    let forced = stakes.and_then(|stakes| {
         tracing::warn!("--force-new-cluster: {stakes}");
         force()
     });

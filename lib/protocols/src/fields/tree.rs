@@ -1,5 +1,8 @@
 //! A value as the tree of its fields: serde builds it, a visitor alters it, and postcard writes it.
 //!
+//! A test uses this to give machines messages with absurd values. Its `Visitor` may replace each
+//! number, each length of a list, and each *name*, which is a `NodeId`.
+//!
 //! Postcard's format has no field names or types, only the values in order. So the tree, once
 //! encoded, can be decoded as the type of the original value. `visit` in `mod.rs` does that.
 
@@ -16,7 +19,8 @@ use super::{FRESH_NAMES, Fields, Visitor};
 type Error = postcard::SerializerError<Infallible, Infallible>;
 type Result<T> = core::result::Result<T, Error>;
 
-/// Declares the tree, with a leaf for each type whose own [`Fields`] visits it.
+/// Declares the enum `Tree`. Each `Variant(Type)` in the call below becomes a leaf, which is
+/// visited through the [`Fields`] of its type.
 macro_rules! tree {
     ($($leaf:ident($type:ty))*) => {
         #[derive(Clone, PartialEq)]
@@ -78,10 +82,12 @@ fn visit_list(items: &mut Vec<Tree>, to: &mut dyn Visitor, guessed: &mut bool) {
         *guessed = true;
     }
     *items = match items.first() {
-        // Names are not repeated like other items, because a set would drop the copies.
+        // A list of names grows by new names, because a set would drop repeated ones. An empty list
+        // is taken for such a list.
         Some(Tree::Name(_)) | None => {
             items.drain(..).chain(FRESH_NAMES.map(NodeId).map(Tree::Name)).take(length).collect()
         }
+        // Any other list grows by repeating its items.
         Some(_) => items.iter().cycle().take(length).cloned().collect(),
     };
     items.iter_mut().for_each(|item| item.visit(to, guessed));
@@ -94,6 +100,7 @@ fn without_length<S: Serializer>(parts: &[impl Serialize], to: S) -> core::resul
     tuple.end()
 }
 
+/// A value as a part that visitors cannot alter.
 fn fixed(value: impl Serialize) -> Result<Tree> {
     postcard::to_vec(&value).map(Tree::Fixed)
 }

@@ -6,6 +6,11 @@
 ///
 /// Each field is converted with `into`, or with the function that follows `as`. After the variants,
 /// `, else pattern => value,` converts those that only the new enum has.
+///
+/// For example, `Command = keyed::Command<Key, u64> { Read(key: Key), }` declares
+/// `pub enum Command { Read(Key) }`, and implements `From` between the two enums in both
+/// directions. In the rules, `$field: $type` is a field of a variant with braces, and
+/// `$place: $placed` is the name and the type of a field of a tuple variant.
 macro_rules! mirror {
     (@convert $field:ident) => { $field.into() };
     (@convert $field:ident $with:ident) => { $with($field) };

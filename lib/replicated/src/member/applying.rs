@@ -168,22 +168,35 @@ pub(super) fn is_mark(entry: &Entry) -> bool {
 impl<S: StateMachine> Member<S> {
     /// Gives the replica its next jobs, and answers the reads that it has caught up with.
     pub(super) fn give_jobs(&mut self, fx: &mut Fx<'_, S>) {
-        let Some(raft) = &self.raft else { return };
+        if self.raft.is_none() {
+            return;
+        }
+        self.give_entries(fx);
+        self.begin_snapshot_if_due(fx);
+        self.answer_indexed_reads(fx);
+    }
+
+    fn give_entries(&mut self, fx: &mut Fx<'_, S>) {
         let backlog = &mut self.backlog;
         while backlog.jobs < JOBS_MAX && !backlog.entries.is_empty() {
             let entries = backlog.next_job();
-            // A digest takes long, and only the latest one is compared.
-            let mut mark = entries.iter().rfind(|entry| is_mark(entry)).map(|entry| entry.index);
-            if mark.is_some() && backlog.entries.iter().any(is_mark) {
-                mark = None;
-            }
+            // The replica computes a digest of its state at `mark`. That takes long, and only the
+            // latest digest is compared, so a mark is skipped if another one follows.
+            let last_mark = entries.iter().rfind(|entry| is_mark(entry)).map(|entry| entry.index);
+            let mark = last_mark.filter(|_| !backlog.entries.iter().any(is_mark));
+            // Entries after the last mark call for another comparison.
             self.comparison.is_due = !entries.last().is_some_and(is_mark);
             fx.work(Job::Apply(entries, mark));
         }
+    }
 
-        let least = self.settings.snapshot_after_bytes.max(backlog.snapshot_bytes / LOG_SHARE);
+    /// Lets the replica save its state as of the last entry that it was given.
+    fn begin_snapshot_if_due(&mut self, fx: &mut Fx<'_, S>) {
+        let Some(raft) = &self.raft else { return };
+        let backlog = &mut self.backlog;
+        let due_after_bytes = self.settings.snapshot_after_bytes.max(backlog.snapshot_bytes / LOG_SHARE);
         // A start refuses a snapshot beside an empty log, so some of the log must be durable first.
-        if backlog.logged_bytes > least && !backlog.is_saving && raft.durable_index() > Index(0) {
+        if backlog.logged_bytes > due_after_bytes && !backlog.is_saving && raft.durable_index() > Index(0) {
             let index = backlog.given;
             let log = raft.log();
             let term = log.term(index).expect("expected that the log begins before the last applied entry");
@@ -192,7 +205,12 @@ impl<S: StateMachine> Member<S> {
             backlog.is_saving = true;
             fx.work(Job::Save(SnapshotMeta { index, term, configuration }));
         }
-        while let Some((_, ids)) = self.reads.indexed.pop_front_if(|(index, _)| *index <= backlog.applied) {
+    }
+
+    /// Answers the reads whose index the replica has applied.
+    fn answer_indexed_reads(&mut self, fx: &mut Fx<'_, S>) {
+        let applied = self.backlog.applied;
+        while let Some((_, ids)) = self.reads.indexed.pop_front_if(|(index, _)| *index <= applied) {
             self.reads.count -= ids.len();
             for id in ids {
                 fx.reply(id, Ok(None));
@@ -213,6 +231,8 @@ impl<S: StateMachine> Member<S> {
             Done::Applied { index, outputs, digest } => {
                 backlog.jobs -= 1;
                 backlog.applied = backlog.applied.max(index);
+                // The commands of this process are in the log in numbered batches. Each batch has
+                // one output for each of its requests.
                 for (number, outputs) in outputs {
                     let requests = self.session.finish(session, number);
                     for (id, output) in requests.into_iter().zip(outputs) {

@@ -3,6 +3,11 @@
 //! The leader adds a node that asks as a learner. When the learner has caught up, it becomes a
 //! voter in the place of any other with its number. A member's *number* is given by the user, and
 //! Raft's id names one disk of that member. All requests are repeated until their effect is seen.
+//!
+//! Any member takes a client's request, passes it to the leader at each tick, and answers it when
+//! it sees the new leader or the committed configuration. It also watches that configuration for
+//! itself. Its *charter*, the durable record of its group, has an index at which it was a member
+//! (`joined`). If a configuration from that index on lacks the node, it has been removed, and ends.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,7 +26,7 @@ pub(super) struct Changes {
     /// The changes that this node's clients wait for.
     requests: Vec<Request>,
     /// The commit index at the last tick. A learner that has it has caught up.
-    commit: Index,
+    commit_at_last_tick: Index,
     /// The members that did not answer this node at the last tick, if it led.
     pub silent: BTreeSet<NodeId>,
 }
@@ -61,7 +66,7 @@ impl<S: StateMachine> Member<S> {
     }
 
     /// Whether another member with the number of `node` runs. `node` must not replace it then.
-    fn has_twin(&self, now: Mono, node: NodeId, members: &Configuration) -> bool {
+    fn is_number_in_use(&self, now: Mono, node: NodeId, members: &Configuration) -> bool {
         members
             .members()
             .any(|other| other != node && number(other) == number(node) && self.is_up(now, other))
@@ -74,9 +79,9 @@ impl<S: StateMachine> Member<S> {
         // entry.
         let has_answered =
             |voter| self.progress_of(voter).is_some_and(|progress| progress.matched > Index(0));
-        let counts = |voter| voter == self.me || (self.is_up(now, voter) && has_answered(voter));
-        let up = voters.iter().filter(|voter| counts(**voter)).count();
-        if up * 2 > voters.len() {
+        let is_available = |voter| voter == self.me || (self.is_up(now, voter) && has_answered(voter));
+        let available = voters.iter().filter(|voter| is_available(**voter)).count();
+        if available * 2 > voters.len() {
             self.command_raft(raft::Command::Configure { voters, learners });
         }
     }
@@ -85,7 +90,7 @@ impl<S: StateMachine> Member<S> {
     /// this node leads.
     pub(super) fn admit(&mut self, now: Mono, node: NodeId) {
         let Some(mut members) = self.as_leader().map(|raft| raft.configuration().clone()) else { return };
-        if !members.members().any(|member| member == node) && !self.has_twin(now, node, &members) {
+        if !members.members().any(|member| member == node) && !self.is_number_in_use(now, node, &members) {
             members.learners.retain(|learner| number(*learner) != number(node));
             members.learners.insert(node);
             self.configure(now, members.voters, members.learners);
@@ -97,10 +102,10 @@ impl<S: StateMachine> Member<S> {
     fn promote(&mut self, now: Mono) {
         let Some(raft) = self.as_leader() else { return };
         let mut members = raft.configuration().clone();
-        let least = self.changes.commit.max(Index(1));
+        let needed = self.changes.commit_at_last_tick.max(Index(1));
         let has_caught_up = |learner: &NodeId| {
-            let has_entries = self.progress_of(*learner).is_some_and(|progress| progress.matched >= least);
-            has_entries && self.is_up(now, *learner) && !self.has_twin(now, *learner, &members)
+            let has_entries = self.progress_of(*learner).is_some_and(|progress| progress.matched >= needed);
+            has_entries && self.is_up(now, *learner) && !self.is_number_in_use(now, *learner, &members)
         };
         let Some(learner) = members.learners.iter().copied().find(has_caught_up) else { return };
         members.learners.remove(&learner);
@@ -154,13 +159,13 @@ impl<S: StateMachine> Member<S> {
         if self.changes.requests.len() >= REQUESTS_MAX {
             return Err(replicated::Error::Overloaded.into());
         }
-        self.request(now, change, &targets, fx);
+        self.pass_to_leader(now, change, &targets, fx);
         self.changes.requests.push(Request { id, change, number, targets, deadline: now + limit });
         Ok(())
     }
 
     /// Passes a change to the leader, which may be this node.
-    fn request(&mut self, now: Mono, change: Change, targets: &[NodeId], fx: &mut Fx<'_, S>) {
+    fn pass_to_leader(&mut self, now: Mono, change: Change, targets: &[NodeId], fx: &mut Fx<'_, S>) {
         for target in targets {
             match self.leader {
                 Some(leader) if leader == self.me => self.make_change(now, change, *target),
@@ -170,16 +175,18 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
+    /// Promotes a learner, notes the silent members, and repeats the requests that have time left.
     pub(super) fn tick_changes(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
         self.promote(now);
-        let led = self.as_leader().into_iter().flat_map(|raft| raft.configuration().members());
-        self.changes.silent = led.filter(|member| !self.is_up(now, *member)).collect();
-        self.changes.commit = self.raft.as_ref().map_or(Index(0), Raft::commit);
+        // This is empty unless this node leads.
+        let members = self.as_leader().into_iter().flat_map(|raft| raft.configuration().members());
+        self.changes.silent = members.filter(|member| !self.is_up(now, *member)).collect();
+        self.changes.commit_at_last_tick = self.raft.as_ref().map_or(Index(0), Raft::commit);
         for request in std::mem::take(&mut self.changes.requests) {
             if now > request.deadline {
                 fx.reply(request.id, Err(Error::NotChanged));
             } else {
-                self.request(now, request.change, &request.targets, fx);
+                self.pass_to_leader(now, request.change, &request.targets, fx);
                 self.changes.requests.push(request);
             }
         }
@@ -197,10 +204,10 @@ impl<S: StateMachine> Member<S> {
         if !members.is_joint() && members.is_voter(self.me) {
             self.is_ready = true;
         }
-        let has_led = |request: &mut Request| {
+        let is_handed_over = |request: &mut Request| {
             request.change == Change::Lead && raft.leader().map(number) == Some(request.number)
         };
-        for request in self.changes.requests.extract_if(.., has_led) {
+        for request in self.changes.requests.extract_if(.., is_handed_over) {
             fx.reply(request.id, Ok(None));
         }
         if !is_settled || !self.changes.requests.is_empty() {

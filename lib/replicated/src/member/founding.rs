@@ -8,6 +8,11 @@
 //! the random number that tells it from all others. An *introduction* is a `Seeking` or a `Hello`,
 //! by which a node says whether it has a group, and which. A node with a group answers it with a
 //! `View`.
+//!
+//! A node's id belongs to its disk, and contains its member's `number`. So two nodes can have the
+//! same number. A *seed* is an address that the driver calls, and a *contact* is any node that was
+//! heard lately, in whatever group. A node's *charter* is the durable record of the group that it
+//! has founded or adopted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,9 +36,9 @@ const CONTACTS_MAX: usize = 256;
 /// A node that was heard lately.
 pub(super) struct Contact {
     /// When the node became a contact.
-    first: Mono,
+    first_heard: Mono,
     /// When it last gave a sign of life.
-    last: Mono,
+    last_heard: Mono,
     /// What the node has said about its group, and when.
     standing: Option<(Mono, Standing)>,
 }
@@ -52,22 +57,41 @@ enum Standing {
     Within { origin: u64 },
 }
 
+impl Standing {
+    /// What a message says about its sender.
+    fn of(message: &Message) -> Standing {
+        match message {
+            Message::Seeking { founders } => Standing::Seeking { founders: *founders },
+            Message::Hello { origin, .. }
+            | Message::Within(origin, _)
+            | Message::View(View { founding: Founding { origin, .. }, .. }) => {
+                Standing::Within { origin: *origin }
+            }
+        }
+    }
+}
+
 impl<S: StateMachine> Member<S> {
     /// Notes a sign of life. `None` for this node itself, and if there is no room for a new
     /// contact.
-    fn contact(&mut self, now: Mono, node: NodeId) -> Option<&mut Contact> {
+    fn note_contact(&mut self, now: Mono, node: NodeId) -> Option<&mut Contact> {
         let has_room = self.contacts.len() < CONTACTS_MAX || self.contacts.contains_key(&node);
         if !has_room || node == self.me {
             return None;
         }
-        let contact = self.contacts.entry(node).or_insert(Contact { first: now, last: now, standing: None });
-        contact.last = now;
+        let contact = self.contacts.entry(node).or_insert(Contact {
+            first_heard: now,
+            last_heard: now,
+            standing: None,
+        });
+        contact.last_heard = now;
         Some(contact)
     }
 
     /// Introduces this node to a seed that has answered.
     pub(super) fn on_link(&mut self, now: Mono, peer: NodeId, fx: &mut Fx<'_, S>) {
-        if self.contact(now, peer).is_some() {
+        let is_contact = self.note_contact(now, peer).is_some();
+        if is_contact {
             self.introduce(peer, fx);
         }
     }
@@ -76,8 +100,8 @@ impl<S: StateMachine> Member<S> {
         // Member 1 founds the group, and may not hear an older group or a second node with its own
         // number. A node that does hear one *objects*: it names 0 founders, so that member 1 counts
         // it as missing.
-        let firsts = self.contacts.keys().filter(|id| number(**id) == 1);
-        let objects = self.foreigners().next().is_some() || firsts.count() > 1;
+        let nodes_with_number_1 = self.contacts.keys().filter(|id| number(**id) == 1).count();
+        let objects = self.hears_other_group() || nodes_with_number_1 > 1;
         let message = match &self.charter {
             None if objects => Message::Seeking { founders: 0 },
             None => Message::Seeking { founders: self.settings.founders },
@@ -91,15 +115,8 @@ impl<S: StateMachine> Member<S> {
 
     /// Handles a `Seeking`, a `Hello` or a `View`.
     pub(super) fn on_introduction(&mut self, now: Mono, from: NodeId, message: Message, fx: &mut Fx<'_, S>) {
-        let standing = match &message {
-            Message::Seeking { founders } => Standing::Seeking { founders: *founders },
-            Message::Hello { origin, .. }
-            | Message::Within(origin, _)
-            | Message::View(View { founding: Founding { origin, .. }, .. }) => {
-                Standing::Within { origin: *origin }
-            }
-        };
-        let Some(contact) = self.contact(now, from) else { return };
+        let standing = Standing::of(&message);
+        let Some(contact) = self.note_contact(now, from) else { return };
         // A node never leaves its group, so a later `Seeking` is a message that was overtaken.
         if !contact.has_group() {
             contact.standing = Some((now, standing));
@@ -114,6 +131,7 @@ impl<S: StateMachine> Member<S> {
             }
             _ => {}
         }
+        // A node with a group answers. For one without, the sender may be the last missing founder.
         match (self.view(), standing) {
             (Some(view), _) => fx.hold(self.charter_ticket, |fx| fx.send(from, Message::View(view))),
             (None, Standing::Seeking { .. }) => self.try_to_found(now, fx),
@@ -140,7 +158,7 @@ impl<S: StateMachine> Member<S> {
             && let Some(leader) = view.leader
         {
             // A joining node introduces itself to its contacts, and only the leader can admit it.
-            self.contact(now, leader);
+            self.note_contact(now, leader);
         }
         self.check_membership(view.commit, &view.members, fx);
     }
@@ -181,6 +199,7 @@ impl<S: StateMachine> Member<S> {
         }
         let seekers = self.seekers();
         let is_missing = |founder: &u32| {
+            // `seekers` leaves out this node.
             let expected = if *founder == own { 0 } else { 1 };
             seekers.get(founder).map_or(0, Vec::len) != expected
         };
@@ -193,13 +212,13 @@ impl<S: StateMachine> Member<S> {
         let has_listened = now.since_start() >= LISTENING;
         let is_complete = self.missing_founders().is_some_and(|missing| missing.is_empty());
         let is_first = self.charter.is_none() && number(self.me) == 1;
-        if !is_first || !has_listened || !is_complete || self.foreigners().next().is_some() {
+        if !is_first || !has_listened || !is_complete || self.hears_other_group() {
             return;
         }
         // An older group may know only the address of another founder. So each founder must have
         // been listening for long enough too, and its word must be recent.
         let is_sure = |(id, at): &(NodeId, Mono)| {
-            now.since(*at) <= SEEKING_LASTS && now.since(self.contacts[id].first) >= LISTENING
+            now.since(*at) <= SEEKING_LASTS && now.since(self.contacts[id].first_heard) >= LISTENING
         };
         let mut others = self.seekers();
         others.retain(|founder, _| *founder <= self.settings.founders);
@@ -210,7 +229,12 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
-    /// The contacts that are in a different group, each with its origin.
+    fn hears_other_group(&self) -> bool {
+        self.foreigners().next().is_some()
+    }
+
+    /// The contacts that are in a different group, each with its origin. For a node without a
+    /// group, these are all that have one.
     pub(super) fn foreigners(&self) -> impl Iterator<Item = (NodeId, u64)> {
         self.contacts.iter().filter_map(|(id, contact)| match contact.standing {
             Some((_, Standing::Within { origin })) if self.origin() != Some(origin) => Some((*id, origin)),
@@ -223,14 +247,15 @@ impl<S: StateMachine> Member<S> {
     /// wrong.
     fn is_outnumbered(&self, now: Mono) -> bool {
         let with_group = self.contacts.values().filter(|contact| contact.has_group()).count();
-        let friends = with_group - self.foreigners().count();
-        let lasting = || self.foreigners().filter(|(id, _)| now.since(self.contacts[id].first) >= LISTENING);
+        let own_group_size = with_group - self.foreigners().count() + 1;
+        let lasting =
+            || self.foreigners().filter(|(id, _)| now.since(self.contacts[id].first_heard) >= LISTENING);
         let size_of_group = |origin| lasting().filter(|(_, other)| *other == origin).count();
-        lasting().any(|(_, origin)| size_of_group(origin) > friends + 1)
+        lasting().any(|(_, origin)| size_of_group(origin) > own_group_size)
     }
 
     pub(super) fn tick_founding(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
-        self.contacts.retain(|_, contact| now.since(contact.last) <= SILENCE_MAX);
+        self.contacts.retain(|_, contact| now.since(contact.last_heard) <= SILENCE_MAX);
         self.try_to_found(now, fx);
         if self.charter.is_some() && self.is_outnumbered(now) {
             let reason =

@@ -128,9 +128,9 @@ impl<S: StateMachine> Member<S> {
         if self.leader.is_some() { self.members() } else { self.raft.as_ref().map(Raft::configuration) }
     }
 
-    pub(crate) fn problems(&self) -> Vec<Problem> {
-        // The reason why this node cannot serve, if there is one.
-        let standing = match (&self.raft, self.missing_founders()) {
+    /// The reason why this node cannot serve, if there is one.
+    fn reason_not_to_serve(&self) -> Option<Problem> {
+        match (&self.raft, self.missing_founders()) {
             (None, Some(missing)) => Some(Problem::Founding(missing)),
             (None, None) => Some(Problem::NoGroup),
             (Some(raft), _) if self.leader.is_none() && raft.configuration().is_voter(self.me) => {
@@ -138,10 +138,13 @@ impl<S: StateMachine> Member<S> {
             }
             _ if !self.is_ready => Some(Problem::Joining),
             _ => self.leader.is_none().then_some(Problem::NoLeader),
-        };
+        }
+    }
+
+    pub(crate) fn problems(&self) -> Vec<Problem> {
         let failure = self.backlog.failure.as_ref().or(self.backlog.transfer_failure.as_ref());
 
-        let mut problems = Vec::from_iter(standing);
+        let mut problems = Vec::from_iter(self.reason_not_to_serve());
         problems.extend(self.divergence());
         problems.extend(failure.cloned().map(Problem::Snapshot));
         problems.extend(self.unreadable.map(|(id, _)| Problem::UnknownCommand(number(id))));
@@ -172,8 +175,10 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
+    /// Sorts the saved writes, and asks the replica to load the state.
     fn start(&mut self, saved: Vec<Write>, fx: &mut Fx<'_, S>) {
         let mut pieces = Vec::new();
+        // The entry after which Raft's log begins.
         let mut base = None;
         for write in saved {
             match write {
@@ -291,23 +296,23 @@ impl<S: StateMachine> Member<S> {
     fn step_raft(&mut self, cx: &Context<'_>, input: Input<Raft>, fx: &mut Fx<'_, S>) {
         let Some(origin) = self.origin() else { return };
         let Some(raft) = &mut self.raft else { return };
-        let mut nest = Nest { origin, events: Vec::new(), reads: Vec::new(), begins: None };
-        fx.scope(&mut nest, |fx| raft.step(cx, input, fx));
-        if nest.events.iter().any(|event| matches!(event, raft::Event::Configured(_))) {
+        let mut scope = RaftScope { origin, events: Vec::new(), reads: Vec::new(), oldest_needed: None };
+        fx.scope(&mut scope, |fx| raft.step(cx, input, fx));
+        if scope.events.iter().any(|event| matches!(event, raft::Event::Configured(_))) {
             self.introduce_to_all(cx.now, fx);
         }
-        for event in nest.events {
+        for event in scope.events {
             self.backlog.take(event);
         }
-        for (id, reply) in nest.reads {
+        for (id, reply) in scope.reads {
             self.reads.answered(id, &reply);
         }
-        if let Some(begins) = nest.begins {
+        if let Some(oldest_needed) = scope.oldest_needed {
             // The charter must stay in the part of the log that is kept.
-            if self.charter_ticket < begins {
+            if self.charter_ticket < oldest_needed {
                 self.save_charter(fx);
             }
-            fx.forget(begins);
+            fx.forget(oldest_needed);
         }
     }
 
@@ -340,12 +345,7 @@ impl<S: StateMachine> Member<S> {
         }
         let mut requests = self.reads.drain();
         requests.extend(self.changes.drain());
-        // The session returns only requests that are in batches, and forms few batches at a time.
-        // These batches are never sent.
-        while self.session.bytes() > 0 {
-            self.session.due(true);
-            requests.extend(self.session.finish(self.session.id(), u64::MAX));
-        }
+        requests.extend(self.drain_session());
         for id in requests {
             fx.reply(id, Err(Error::Stopped(reason.to_owned())));
         }
@@ -353,6 +353,18 @@ impl<S: StateMachine> Member<S> {
         self.ending = Some(reason.to_owned());
         self.is_ready = false;
         self.leader = None;
+    }
+
+    /// Empties the session, and returns its requests. It gives up only requests that are in
+    /// batches, and forms few batches at a time. So this has it form batches, as many as a leader
+    /// may, and finishes them up to the highest number without sending them.
+    fn drain_session(&mut self) -> Vec<RequestId> {
+        let mut requests = Vec::new();
+        while self.session.bytes() > 0 {
+            self.session.due(true);
+            requests.extend(self.session.finish(self.session.id(), u64::MAX));
+        }
+        requests
     }
 }
 
@@ -407,16 +419,16 @@ impl<S: StateMachine> Machine for Member<S> {
 }
 
 /// Collects the effects of Raft that the member handles after the step.
-struct Nest {
+struct RaftScope {
     origin: u64,
     events: Vec<raft::Event>,
     /// Raft's replies to the requests for a read index.
     reads: Vec<(RequestId, raft::Reply)>,
     /// The oldest write that Raft still needs, if it has asked to forget the earlier ones.
-    begins: Option<Ticket>,
+    oldest_needed: Option<Ticket>,
 }
 
-impl<S: StateMachine> Scope<Raft, Member<S>> for Nest {
+impl<S: StateMachine> Scope<Raft, Member<S>> for RaftScope {
     fn message(&mut self, _: NodeId, message: raft::Message, _: Option<Ticket>) -> Message {
         Message::Within(self.origin, Body::Raft(message))
     }
@@ -444,6 +456,6 @@ impl<S: StateMachine> Scope<Raft, Member<S>> for Nest {
     }
 
     fn forget(&mut self, before: Ticket, _: &mut Fx<'_, S>) {
-        self.begins = Some(before);
+        self.oldest_needed = Some(before);
     }
 }

@@ -1,7 +1,15 @@
 //! The types of a member's interface.
 //!
-//! `founding.rs` explains how the messages outside a group are used. A `Job` goes to the replica,
-//! which owns the state and answers with a `Done`.
+//! A user names a member by a small *number*. Raft names it by a `NodeId`, which belongs to the
+//! member's disk and contains that number.
+//!
+//! The first members, the *founders*, begin a group, which a random *origin* tells from all others.
+//! A node finds its group with `Seeking`, `Hello` and `View` (`founding.rs`), and stores it in its
+//! `Charter`. All other messages stay within one group.
+//!
+//! A `Job` goes to the replica, which owns the state and answers with a `Done`. Commands enter the
+//! log in numbered *batches*. At a *mark*, an empty entry of the leader, each replica takes a
+//! digest of its state, so that the members can compare their states.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,11 @@
 //! Walks the trees of a file, one page at a time.
+//!
+//! A file begins with two *meta pages*, and the valid one with the newer transaction counts. It
+//! names the root of a B+ tree whose entries are the *buckets*. Each bucket is a tree of its own.
+//!
+//! A page of a tree has a header, then a header for each of its *elements*, and then their keys and
+//! values. The elements of a branch are its children, and those of a leaf are entries. A page that
+//! is too small for its elements continues in the pages after it, its *overflow*.
 
 use std::fs::File;
 use std::io;
@@ -19,6 +26,8 @@ const LONG_PAGE_BYTES_MAX: u64 = 256 << 20;
 const DEPTH_MAX: usize = 64;
 /// The bytes at the start of a bucket's value. A page that is stored within the value follows them.
 const BUCKET_HEADER_BYTES: usize = 16;
+/// The offset of the child's page number within the header of a branch's element.
+const CHILD_AT: usize = 8;
 
 /// Bytes that can be read at any offset.
 pub trait ReadAt {
@@ -85,6 +94,7 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
         for size in sizes {
             let page = read(file, found, size.into(), PAGE_BYTES_MIN.into())?;
             let second = Meta::decode_page(&page).filter(|meta| meta.page_bytes == size);
+            // Of the valid meta pages, the one with the higher transaction stays.
             newest = newest.into_iter().chain(second).max_by_key(|meta| meta.transaction);
         }
 
@@ -236,9 +246,9 @@ struct Page {
 }
 
 impl Page {
-    /// Skips the children of a branch that have only smaller keys, and takes the next one. Returns
-    /// its page number, or `None` if the branch is malformed. A branch's element has the position
-    /// and the length of the child's first key, and the child's number.
+    /// Takes the last child of a branch whose first key is at most `key`, or else the first child.
+    /// Returns its page number, or `None` if the branch is malformed. A branch's element has the
+    /// position and the length of the child's first key, and the child's number.
     fn skip_to(&mut self, key: &[u8]) -> Option<u64> {
         let mut child = None;
         while self.next < usize::from(self.header.count) {
@@ -250,7 +260,7 @@ impl Page {
             if child.is_some() && first > key {
                 break;
             }
-            child = Some(u64_at(&self.bytes, header_at + 8)?);
+            child = Some(u64_at(&self.bytes, header_at + CHILD_AT)?);
             self.next += 1;
         }
         child
@@ -330,7 +340,7 @@ impl<'r, F: ReadAt + ?Sized> Bucket<'r, F> {
             let header_at = HEADER_BYTES + page.next * ELEMENT_BYTES;
             page.next += 1;
             if page.header.kind == BRANCH {
-                let child = u64_at(&page.bytes, header_at + 8);
+                let child = u64_at(&page.bytes, header_at + CHILD_AT);
                 let child = child.ok_or_else(|| self.damage("it is too short for its elements"))?;
                 self.enter(child)?;
                 continue;

@@ -2,6 +2,11 @@
 //!
 //! Entries arrive in order, so each tree is built from its leaves up. A page is written as soon as
 //! it is full, and its first key and its number become an element of the level above.
+//!
+//! The file has the meta pages, an empty list of free pages, and then the trees: one for each
+//! bucket, and one of the buckets' names and roots. The meta pages come first, but name the root of
+//! that last tree and the number of pages. So all pages are built twice, and the first pass only
+//! counts them.
 
 use bytes::Bytes;
 
@@ -24,8 +29,8 @@ pub fn write<E>(
     mut fill: impl FnMut(&mut Buckets<'_, E>) -> Result<(), E>,
     mut write: impl FnMut(Bytes) -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut count = |_: Bytes| Ok(());
-    let mut buckets = Buckets::new(&mut count);
+    let mut discard = |_: Bytes| Ok(());
+    let mut buckets = Buckets::new(&mut discard);
     fill(&mut buckets)?;
     let (root, pages) = buckets.finish()?;
 
@@ -142,7 +147,7 @@ impl Level {
     /// How many of the elements make the next page, once there are too many for one. The last
     /// element of a leaf stays for the next page. bbolt needs two children in each branch, so there
     /// the last two stay.
-    fn full(&self) -> Option<usize> {
+    fn count_for_full_page(&self) -> Option<usize> {
         let kept = if self.kind == LEAF { 1 } else { 2 };
         let taken = self.elements.len().checked_sub(kept)?;
         (self.bytes > PAGE_BYTES && taken >= kept).then_some(taken)
@@ -164,14 +169,14 @@ impl Tree {
     fn put<E>(&mut self, pages: &mut Pages<'_, E>, key: Bytes, value: Bytes) -> Result<(), E> {
         self.levels[0].push(Element { key, value });
         let mut depth = 0;
-        while let Some(taken) = self.levels.get(depth).and_then(Level::full) {
+        while let Some(taken) = self.levels.get(depth).and_then(Level::count_for_full_page) {
             self.write_page(pages, depth, taken)?;
             depth += 1;
         }
         Ok(())
     }
 
-    /// Writes the rest, and returns the root.
+    /// Writes the rest of each level from the leaves up, and returns the page of the root.
     fn finish<E>(mut self, pages: &mut Pages<'_, E>) -> Result<u64, E> {
         let mut depth = 0;
         loop {
@@ -210,7 +215,9 @@ impl Tree {
     }
 }
 
-/// Encodes a page whose content takes `bytes`, and pads it to a whole number of pages.
+/// Encodes a page whose content takes `bytes`, and pads it to a whole number of pages. The
+/// page's header is followed by a header of `ELEMENT_BYTES` for each element, and then by all keys
+/// and values. A branch has its values, the numbers of its children, in the elements' headers.
 fn encode_page(number: u64, kind: u16, flags: u32, elements: &[Element], bytes: usize) -> Vec<u8> {
     let bytes = bytes.next_multiple_of(PAGE_BYTES);
     let overflow = (bytes / PAGE_BYTES - 1) as u32;
@@ -219,7 +226,7 @@ fn encode_page(number: u64, kind: u16, flags: u32, elements: &[Element], bytes: 
 
     let mut data_at = HEADER_BYTES + elements.len() * ELEMENT_BYTES;
     for Element { key, value } in elements {
-        // The position of the key is counted from this header.
+        // The position of the key is counted from this element's header.
         let position = (data_at - page.len()) as u32;
         let key_bytes = key.len() as u32;
         if kind == LEAF {

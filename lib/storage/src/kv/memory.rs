@@ -9,6 +9,10 @@
 //! Tests can also plant damage (`memory_faults.rs`). The store then has the engine *excise* the
 //! damaged blocks, which removes their entries, and the engine may keep its former content as an
 //! *original*.
+//!
+//! Planted damage leaves the data intact, and is only a list of *faults*. A damaged block hides all
+//! entries of a span. A damaged value hides only the end of one entry, so that its *head* can still
+//! be read. A read that *meets* a fault fails, and marks the fault as *found*.
 
 use std::collections::VecDeque;
 
@@ -296,7 +300,8 @@ impl MemorySnapshot {
 
     /// Writes an entry, or removes it for `None`.
     pub(crate) fn set(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
-        // A new entry replaces a damaged value, but only hides a part of a damaged block.
+        // A new entry replaces a damaged value, but only hides a part of a damaged block: its key
+        // joins the set `newer`, which the block's fault spares.
         self.faults.retain(|fault| fault.is_block() || !fault.hits(space, &key));
         for fault in self.faults.iter_mut().filter(|fault| fault.hits(space, &key)) {
             fault.newer.insert(key.clone(), None);

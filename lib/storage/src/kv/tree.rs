@@ -11,10 +11,15 @@
 //! reference count of each of its items, and each may be a cache miss. So nodes are small, and an
 //! entry is a single item.
 //!
+//! The *items* of a node, in the order of their keys, form its *row*. They are entries in a leaf,
+//! and children in a branch. The key of a child is `low`, a lower bound of the keys in its subtree.
+//!
 //! A search compares numbers that are in the node itself. Each item has one, its *head*: the eight
 //! bytes of its key after the prefix that all keys of the node share. The prefix is in the node
 //! too, unless it is long. Only if these bytes are equal, the search reads the keys, which are
-//! elsewhere in memory; on the way down it rarely has to.
+//! elsewhere in memory; on the way down it rarely has to. For example, in a node with the keys
+//! `/pods/a` and `/pods/bc`, the prefix is `/pods/`, and the heads are `a` and `bc`, padded with
+//! zeros.
 //!
 //! # Cost
 //! About 110 bytes an entry beside its key and value. Full nodes are split. Nodes that shrink are
@@ -152,7 +157,7 @@ pub struct Scan<V> {
 struct Visit<V> {
     node: Arc<Node<V>>,
     /// The indexes of its items that are not read yet.
-    left: Range<usize>,
+    unread: Range<usize>,
     /// The children that have the start and the end of the span. Those between need no search.
     edges: Edges,
 }
@@ -169,10 +174,10 @@ impl<V: TreeValue> Iterator for Scan<V> {
 
     fn next(&mut self) -> Option<(Bytes, V)> {
         loop {
-            let Visit { node, left, edges } = self.path.last_mut()?;
+            let Visit { node, unread, edges } = self.path.last_mut()?;
             let index = match self.direction {
-                Direction::Forward => left.next(),
-                Direction::Backward => left.next_back(),
+                Direction::Forward => unread.next(),
+                Direction::Backward => unread.next_back(),
             };
             let Some(index) = index else {
                 self.path.pop();
@@ -204,7 +209,7 @@ impl<V> Scan<V> {
         // ends may still have keys before that end.
         let (edges, beyond) = match &node.items {
             Items::Leaf(entries) => {
-                let place = |key: &Bytes| entries.below(key, false);
+                let place = |key: &Bytes| entries.count_below(key);
                 let edges = Edges { start: start.map(place), end: end.map(place) };
                 (edges, edges.end.unwrap_or(entries.len()))
             }
@@ -214,7 +219,7 @@ impl<V> Scan<V> {
                 (edges, edges.end.map_or(children.len(), |last| last + 1))
             }
         };
-        self.path.push(Visit { node, left: edges.start.unwrap_or(0)..beyond, edges });
+        self.path.push(Visit { node, unread: edges.start.unwrap_or(0)..beyond, edges });
     }
 }
 
@@ -277,16 +282,16 @@ impl<V: TreeValue> Node<V> {
                 }
             },
             Items::Branch(children) => {
-                let below = children.below(&entry.key, true);
-                let index = below.saturating_sub(1);
-                let is_lower = below == 0;
-                if is_lower && entry.key < self.low {
+                let not_above = children.count_up_to(&entry.key);
+                let index = not_above.saturating_sub(1);
+                let is_before_all = not_above == 0;
+                if is_before_all && entry.key < self.low {
                     self.low = entry.key.clone();
                 }
 
                 let mut inserted = Arc::make_mut(&mut children.items[index].content).insert(entry);
                 // The first child's `low`, which is its key in this row, has just fallen.
-                if is_lower {
+                if is_before_all {
                     children.update_prefix();
                 }
                 if let Some(right) = inserted.split.take() {
@@ -392,8 +397,18 @@ impl<T: Keyed> Row<T> {
         &self.items[index].content
     }
 
+    /// The number of keys that are less than `key`.
+    fn count_below(&self, key: &[u8]) -> usize {
+        self.count_keys(key, false)
+    }
+
+    /// The number of keys that are at most `key`.
+    fn count_up_to(&self, key: &[u8]) -> usize {
+        self.count_keys(key, true)
+    }
+
     /// The number of keys below `key`, or with `or_equal` up to `key`.
-    fn below(&self, key: &[u8], or_equal: bool) -> usize {
+    fn count_keys(&self, key: &[u8], or_equal: bool) -> usize {
         match self.compare_prefix(key) {
             Ordering::Less => return 0,
             Ordering::Greater => return self.len(),
@@ -415,11 +430,11 @@ impl<T: Keyed> Row<T> {
 
     /// Compares `key` with the shared prefix; `Equal` if it begins with that prefix.
     fn compare_prefix(&self, key: &[u8]) -> Ordering {
-        // The `near` bytes of the prefix are in the row. Any further ones are read from a key.
-        let near = self.shared.min(PREFIX_BYTES);
-        let order = key[..near.min(key.len())].cmp(&self.prefix[..near]);
+        // The `inline` bytes of the prefix are in the row. Any further ones are read from a key.
+        let inline = self.shared.min(PREFIX_BYTES);
+        let order = key[..inline.min(key.len())].cmp(&self.prefix[..inline]);
         match self.items.first() {
-            Some(first) if self.shared > near && order == Ordering::Equal => {
+            Some(first) if self.shared > inline && order == Ordering::Equal => {
                 key[..self.shared.min(key.len())].cmp(&first.content.key()[..self.shared])
             }
             _ => order,
@@ -429,12 +444,12 @@ impl<T: Keyed> Row<T> {
     /// The index of the child for `key`.
     fn child_of(&self, key: &[u8]) -> usize {
         // Keys below all children belong to the first.
-        self.below(key, true).saturating_sub(1)
+        self.count_up_to(key).saturating_sub(1)
     }
 
     /// The index of `key`, or as an error the index where it belongs.
     fn find(&self, key: &[u8]) -> Result<usize, usize> {
-        let index = self.below(key, false);
+        let index = self.count_below(key);
         let wanted = head(key, self.shared);
         let is_there =
             self.items.get(index).is_some_and(|item| item.head == wanted && item.content.key() == key);
@@ -442,10 +457,10 @@ impl<T: Keyed> Row<T> {
     }
 
     fn insert(&mut self, index: usize, content: Arc<T>) {
-        let is_alike = self.compare_prefix(content.key()) == Ordering::Equal;
+        let has_prefix = self.compare_prefix(content.key()) == Ordering::Equal;
         let is_first = self.items.is_empty();
         self.items.insert(index, Item { head: head(content.key(), self.shared), content });
-        if is_first || !is_alike {
+        if is_first || !has_prefix {
             self.update_prefix();
         }
     }
@@ -489,8 +504,8 @@ impl<T: Keyed> Row<T> {
         let last = self.items[self.len() - 1].content.key();
         // The keys between the first and the last share what those two share.
         self.shared = first.iter().zip(last).take_while(|(first, last)| first == last).count();
-        let near = self.shared.min(PREFIX_BYTES);
-        self.prefix[..near].copy_from_slice(&first[..near]);
+        let inline = self.shared.min(PREFIX_BYTES);
+        self.prefix[..inline].copy_from_slice(&first[..inline]);
     }
 }
 

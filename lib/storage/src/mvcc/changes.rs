@@ -8,6 +8,11 @@
 //! unless that was the key's first, and with a pointer to the previous version. `Current` has the
 //! newest versions, and `Past` the superseded ones that `Log` lacks. So the visit reads `Log`,
 //! follows some of its pointers, and then reads `Current` for the rest.
+//!
+//! The *position* of a change is its revision (`main`), and its number within that (`sub`). As an
+//! example, take a key that was created at revision 3, and put again at 5 and 9, in a store that is
+//! compacted at 7. The visit finds the version of 9 in `Log`, and that of 5 through the pointer of
+//! that change. It skips the copy of version 9 in `Current`. The version of 3 is compacted.
 
 use bytes::Bytes;
 
@@ -67,6 +72,20 @@ impl<S: Reader> View<S> {
         revision: Revision,
         mut visit: impl FnMut(&[u8], Position, Option<&Version>) -> Result<(), E>,
     ) -> Result<(), E> {
+        self.visit_logged_changes(spans, compacted, revision, &mut visit)?;
+        self.visit_newest_versions(spans, compacted, revision, visit)
+    }
+
+    /// The first pass of a visit: the changes in `Log`, and those of their previous versions that
+    /// are not in the scanned part of `Log`.
+    fn visit_logged_changes<E: From<StoreError>>(
+        &self,
+        spans: &[Span],
+        compacted: Revision,
+        revision: Revision,
+        mut visit: impl FnMut(&[u8], Position, Option<&Version>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        // An error that comes from missing entries is reported as damage.
         let explain = |error| as_damage(error, &self.snapshot.gaps);
         // The scan goes beyond `revision`, because later changes point to versions from before it.
         let changes = LoggedChange::span(Position { main: compacted, sub: 0 }, self.state.revision + 1);
@@ -99,19 +118,30 @@ impl<S: Reader> View<S> {
                 visit(&change.key, pointer.position, Some(&version))?;
             }
         }
+        Ok(())
+    }
 
+    /// The second pass of a visit: the versions in `Current` that the first has not visited, and
+    /// their deletions by range tombstones.
+    fn visit_newest_versions<E: From<StoreError>>(
+        &self,
+        spans: &[Span],
+        compacted: Revision,
+        revision: Revision,
+        mut visit: impl FnMut(&[u8], Position, Option<&Version>) -> Result<(), E>,
+    ) -> Result<(), E> {
         for entry in spans.iter().flat_map(|span| self.snapshot.scan_uncached(Space::Current, span.clone())) {
             let (key, value) = entry.map_err(StoreError::from)?;
             // A range tombstone may have deleted the version, which `Log` does not show yet.
             let deletion = self.tombstones.deletion(&key, &value).map_err(damaged(Space::Current))?;
             let version = Version::decode_current(value).map_err(damaged(Space::Current))?;
 
-            let main = version.position.main;
-            // Whether the change that wrote this version contains it, and was visited above.
-            let is_met = version.version > 1 && main >= compacted;
+            let written_at = version.position.main;
+            // `Log` does not have the first version of a key, whose number is 1.
+            let is_in_first_pass = version.version > 1 && written_at >= compacted;
             // Whether it was deleted early enough to be compacted.
-            let is_forgotten = main < compacted && deletion.is_some_and(|at| at.main <= compacted);
-            if !is_met && !is_forgotten && main <= revision {
+            let is_compacted = written_at < compacted && deletion.is_some_and(|at| at.main <= compacted);
+            if !is_in_first_pass && !is_compacted && written_at <= revision {
                 visit(&key, version.position, Some(&version))?;
             }
             if let Some(deletion) = deletion.filter(|at| (compacted..=revision).contains(&at.main)) {

@@ -20,7 +20,7 @@ use super::{
     key_counts::CountChange,
     record::{LoggedChange, Version, attachment_key, damaged, milestone_span},
 };
-use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span, successor};
+use crate::kv::{Direction, Head, Kv, Reader, Space, Span, successor};
 
 /// The spaces that are searched, in order.
 const SPACES: [Space; 4] = [Space::Log, Space::Milestone, Space::Current, Space::LeaseKey];
@@ -34,6 +34,24 @@ pub struct ClearCursor {
     spaces: usize,
     /// The keys of the next space that are left.
     rest: Span,
+}
+
+impl ClearCursor {
+    /// The cursor after a step that has taken these entries of `space`.
+    fn after_step(&self, space: Space, taken: &Taken) -> ClearCursor {
+        let last_key = match taken.entries.last() {
+            Some((key, _)) if !taken.is_last => key,
+            _ => return ClearCursor { spaces: self.spaces + 1, rest: Span::ALL },
+        };
+        let mut next = self.clone();
+        // `Log` is read backward.
+        if space == Space::Log {
+            next.rest.end = Some(Bytes::copy_from_slice(last_key));
+        } else {
+            next.rest.start = successor(last_key);
+        }
+        next
+    }
 }
 
 impl<K: Kv> Store<K> {
@@ -53,7 +71,9 @@ impl<K: Kv> Store<K> {
         if spans.iter().all(Span::is_empty) {
             return Ok(Sweep::Done);
         }
-        if spans.iter().any(|span| self.overlay.tombstones.first_overlapping(span, 0).is_some()) {
+        let has_unfinished_deletion =
+            spans.iter().any(|span| self.overlay.tombstones.first_overlapping(span, 0).is_some());
+        if has_unfinished_deletion {
             return self.compact_step(entries_max);
         }
 
@@ -61,63 +81,59 @@ impl<K: Kv> Store<K> {
         self.overlay.forget_history();
         self.overlay.assert_content_flushed();
         let engine = self.overlay.engine.snapshot();
-        // `Log` and `LeaseKey` are not ordered by user key, so all their entries are read, and
-        // those of other keys are skipped below. In the other spaces only the spans are read.
-        let Taken { entries, is_last } = match space {
-            Space::Log => {
-                take(engine.scan_heads(space, cursor.rest.clone(), Direction::Backward), entries_max)?
-            }
-            Space::LeaseKey => {
-                take(engine.scan_heads(space, cursor.rest.clone(), Direction::Forward), entries_max)?
-            }
-            _ => {
-                let stored =
-                    |span: &Span| if space == Space::Milestone { milestone_span(span) } else { span.clone() };
-                let left = spans.iter().map(|span| stored(span).intersection(&cursor.rest));
-                let entries = left
-                    .filter(|span| !span.is_empty())
-                    .flat_map(|span| engine.scan_heads(space, span, Direction::Forward));
-                take(entries, entries_max)?
-            }
-        };
-
-        // The cursor advances only once the step has succeeded. `Log` is read backward.
-        let mut next = cursor.clone();
-        match entries.last() {
-            Some((key, _)) if !is_last && space == Space::Log => {
-                next.rest.end = Some(Bytes::copy_from_slice(key))
-            }
-            Some((key, _)) if !is_last => next.rest.start = successor(key),
-            _ => next = ClearCursor { spaces: cursor.spaces + 1, rest: Span::ALL },
-        }
+        let taken = read_step(&engine, space, spans, &cursor.rest, entries_max)?;
+        // The cursor advances only once the step has succeeded.
+        let next = cursor.after_step(space, &taken);
 
         let mut deleted = Vec::new();
-        for (key, head) in entries {
+        for (key, head) in taken.entries {
             // The key is a slice of a block of a table. A copy lets that be freed.
             let key = Bytes::copy_from_slice(&key);
-            if space == Space::Log {
-                let change = LoggedChange::decode_head((key.clone(), head)).map_err(damaged(space))?;
-                if place_in(spans, &change.key).is_none() {
-                    continue;
-                }
-                self.clear_versions_of(&change)?;
-            } else if space == Space::Current {
-                let version = Version::decode_current(head.bytes).map_err(damaged(space))?;
-                if version.lease != 0 {
-                    self.overlay.remove(Space::LeaseKey, attachment_key(version.lease, &key));
-                }
-                self.overlay.account(&key, -version_bytes(&key, &version) - head.omitted_bytes as i64);
-                deleted.push(CountChange::deleted(key.clone()));
-            } else if space == Space::LeaseKey && place_in(spans, &key[size_of::<LeaseId>()..]).is_none() {
-                continue;
-            }
-            self.overlay.remove(space, key);
+            self.clear_entry(spans, space, key, head, &mut deleted)?;
         }
 
         self.counts.update(&mut self.overlay, &deleted)?;
         self.flush()?;
         *cursor = next;
         Ok(if cursor.spaces < SPACES.len() { Sweep::Unfinished } else { Sweep::Done })
+    }
+
+    /// Removes an entry with what depends on it, unless its user key is outside `spans`. `head` is
+    /// the beginning of its value. A user key that leaves `Current` is added to `deleted`.
+    fn clear_entry(
+        &mut self,
+        spans: &[Span],
+        space: Space,
+        key: Bytes,
+        head: Head,
+        deleted: &mut Vec<CountChange>,
+    ) -> Result<(), StoreError> {
+        match space {
+            Space::Log => {
+                let change = LoggedChange::decode_head((key.clone(), head)).map_err(damaged(space))?;
+                if place_in(spans, &change.key).is_none() {
+                    return Ok(());
+                }
+                self.clear_versions_of(&change)?;
+            }
+            Space::Current => {
+                let version = Version::decode_current(head.bytes).map_err(damaged(space))?;
+                if version.lease != 0 {
+                    self.overlay.remove(Space::LeaseKey, attachment_key(version.lease, &key));
+                }
+                self.overlay.account(&key, -version_bytes(&key, &version) - head.omitted_bytes as i64);
+                deleted.push(CountChange::deleted(key.clone()));
+            }
+            Space::LeaseKey => {
+                let user_key = &key[size_of::<LeaseId>()..];
+                if place_in(spans, user_key).is_none() {
+                    return Ok(());
+                }
+            }
+            _ => {}
+        }
+        self.overlay.remove(space, key);
+        Ok(())
     }
 
     /// Removes the version in `Past` that a change points to, and subtracts the change from the
@@ -142,6 +158,32 @@ struct Taken {
     entries: Vec<(Bytes, Head)>,
     /// Whether no entry follows them.
     is_last: bool,
+}
+
+/// Reads the entries for one step, from the keys of `space` that are left in `rest`.
+///
+/// `Log` and `LeaseKey` are not ordered by user key, so all their entries are read, and
+/// `clear_entry` skips those of other keys. In the other spaces only the `spans` are read.
+fn read_step(
+    engine: &impl Reader,
+    space: Space,
+    spans: &[Span],
+    rest: &Span,
+    entries_max: usize,
+) -> Result<Taken, StoreError> {
+    match space {
+        Space::Log => take(engine.scan_heads(space, rest.clone(), Direction::Backward), entries_max),
+        Space::LeaseKey => take(engine.scan_heads(space, rest.clone(), Direction::Forward), entries_max),
+        _ => {
+            let stored =
+                |span: &Span| if space == Space::Milestone { milestone_span(span) } else { span.clone() };
+            let left = spans.iter().map(|span| stored(span).intersection(rest));
+            let entries = left
+                .filter(|span| !span.is_empty())
+                .flat_map(|span| engine.scan_heads(space, span, Direction::Forward));
+            take(entries, entries_max)
+        }
+    }
 }
 
 /// Takes at least one entry, and more until a limit is reached.

@@ -14,11 +14,16 @@
 //! the number of changes, not of keys. Changes *at* the compacted revision stay, because they can
 //! still be watched; the next compaction visits them again.
 //!
+//! `Log`, `Past` and `Current`, which has the newest versions, are spaces of the engine. `Log` is
+//! ordered by *position*: a revision (`main`), and the number of a change within it (`sub`). The
+//! sweep's place is kept twice: as a position in the stored `State::swept`, and in memory as the
+//! exact key `sweep_from`, because several changes can share a position.
+//!
 //! A large deletion leaves a *range tombstone*. The same steps first *expand* these into deletions
 //! of single keys (`range_tombstones.rs`).
 
 use super::{
-    StoreError,
+    Revision, StoreError,
     accounting::{deletion_bytes, superseded_bytes},
     overlay::Ignored,
     range_tombstones::RangeTombstone,
@@ -44,6 +49,36 @@ pub enum Sweep {
     Unfinished,
 }
 
+/// The changes of `Log` that one step of the sweep has read.
+struct SweepStep {
+    /// The swept changes. If any are left for the next step, at least the first of those follows.
+    changes: Vec<LoggedChange>,
+    /// The number of the swept ones.
+    swept_count: usize,
+}
+
+impl SweepStep {
+    /// The change at which the next step begins; `None` if the sweep has reached its end.
+    fn next_change(&self) -> Option<&LoggedChange> {
+        self.changes.get(self.swept_count)
+    }
+
+    /// The value of `State::swept` after this step of a sweep that stops before the revision `end`.
+    fn reached_position(&self, compacted: Revision, end: Revision) -> Position {
+        let Some(next_change) = self.next_change() else { return Position { main: end, sub: 0 } };
+        let next = next_change.position;
+        // Whether the step has ended among the changes that share the first position of a revision.
+        let has_split_first_position =
+            next.sub == 0 && next.main < compacted && self.changes[self.swept_count - 1].position == next;
+        if has_split_first_position {
+            // That position would say that the revision is untouched. The one just before it tells
+            // `State::oldest` that the revision is not whole.
+            return Position { main: next.main - 1, sub: u32::MAX };
+        }
+        next
+    }
+}
+
 impl<K: Kv> Store<K> {
     /// Expands range tombstones, or removes compacted versions, for up to about `changes_max`
     /// changes. Then flushes.
@@ -51,7 +86,8 @@ impl<K: Kv> Store<K> {
         let State { compacted, swept, .. } = self.state;
         if !self.overlay.tombstones.is_empty() {
             let expanded = self.expand_oldest(changes_max, EXPANDED_BYTES_MAX);
-            // What the expansion has done without damaged data is recorded even if it has failed.
+            // The expansion may have done without data that is damaged. These *concessions* are
+            // recorded even if it has failed.
             self.settle_concessions(self.state.revision, &mut []);
             expanded?;
             self.flush()?;
@@ -69,38 +105,14 @@ impl<K: Kv> Store<K> {
         }
 
         let mut span = LoggedChange::span(swept, end);
-        // All changes of a range tombstone have the same position, so the position is not enough.
+        // All changes of a range tombstone have the same position, so the exact key is preferred.
         if let Some(next) = self.sweep_from.take() {
             span.start = next;
         }
 
-        // A step that meets damage is repeated, and must not subtract a size from the quota's sum
-        // twice. So it is rolled back. It passes gaps in `Log`, and does without their changes.
-        self.overlay.begin(true);
-        self.overlay.ignored = Ignored::Log;
-        let swept = self.sweep_changes(span.clone(), changes_max.max(1));
-        self.overlay.ignored = Ignored::None;
-        let (changes, done) = match swept {
-            Ok(swept) => swept,
-            Err(error) => {
-                self.overlay.rollback();
-                self.sweep_from = Some(span.start);
-                return Err(error);
-            }
-        };
-
-        let next = changes.get(done);
-        self.sweep_from = next.map(|change| change.log_key.clone());
-        self.state.swept = match next.map(|change| change.position) {
-            // The step has ended among the changes that share the first position of a revision.
-            // That position would say that the revision is untouched. The one just before it tells
-            // `State::oldest` that the revision is not whole.
-            Some(at) if at.sub == 0 && at.main < compacted && changes[done - 1].position == at => {
-                Position { main: at.main - 1, sub: u32::MAX }
-            }
-            Some(at) => at,
-            None => Position { main: end, sub: 0 },
-        };
+        let step = self.sweep_or_roll_back(span, changes_max.max(1))?;
+        self.sweep_from = step.next_change().map(|change| change.log_key.clone());
+        self.state.swept = step.reached_position(compacted, end);
         self.flush()?;
         if self.sweep_from.is_some() {
             return Ok(Sweep::Unfinished);
@@ -109,14 +121,24 @@ impl<K: Kv> Store<K> {
         Ok(Sweep::Done)
     }
 
-    /// Sweeps the first changes of a span of the log. Returns the changes that it has read, and the
-    /// number of those that it has swept. If the span has further changes, the list has at least
-    /// the first of them.
-    fn sweep_changes(
-        &mut self,
-        span: Span,
-        changes_max: usize,
-    ) -> Result<(Vec<LoggedChange>, usize), StoreError> {
+    /// Makes one step of the sweep, or changes nothing. A step that meets damage is repeated, and
+    /// must not subtract a size from the quota's sum twice.
+    fn sweep_or_roll_back(&mut self, span: Span, changes_max: usize) -> Result<SweepStep, StoreError> {
+        let may_roll_back = true;
+        self.overlay.begin(may_roll_back);
+        // The sweep passes gaps in `Log`, where changes may be missing, and does without them.
+        self.overlay.ignored = Ignored::Log;
+        let result = self.sweep_changes(span.clone(), changes_max);
+        self.overlay.ignored = Ignored::None;
+        if result.is_err() {
+            self.overlay.rollback();
+            self.sweep_from = Some(span.start);
+        }
+        result
+    }
+
+    /// Sweeps the first changes of a span of the log.
+    fn sweep_changes(&mut self, span: Span, changes_max: usize) -> Result<SweepStep, StoreError> {
         let mut changes = Vec::new();
         let mut bytes = 0;
         let mut is_full = false;
@@ -132,14 +154,14 @@ impl<K: Kv> Store<K> {
 
         // The change that exceeded the limits only marks where the next step begins.
         let sweepable = changes.len() - usize::from(is_full);
-        let before = self.overlay.sum_bytes;
-        let mut done = 0;
+        let bytes_before = self.overlay.sum_bytes;
+        let mut swept_count = 0;
         // A small change may point to a large version, so the bytes that are freed are limited too.
-        while done < sweepable && before - self.overlay.sum_bytes < SWEPT_BYTES_MAX as i64 {
-            self.forget_before(&changes[done])?;
-            done += 1;
+        while swept_count < sweepable && bytes_before - self.overlay.sum_bytes < SWEPT_BYTES_MAX as i64 {
+            self.forget_before(&changes[swept_count])?;
+            swept_count += 1;
         }
-        Ok((changes, done))
+        Ok(SweepStep { changes, swept_count })
     }
 
     /// The number of versions and deletions that sweeps have removed since the last call.
@@ -159,7 +181,7 @@ impl<K: Kv> Store<K> {
         };
 
         // The entries of `Current` that the tombstone has deleted, possibly without their values.
-        let mut taken = Vec::new();
+        let mut deleted_entries = Vec::new();
         let mut bytes = 0;
         // The key at which the next step begins; `None` if this one reaches the end.
         let mut next = None;
@@ -173,23 +195,23 @@ impl<K: Kv> Store<K> {
             let written_at = Version::decode_position(&head.bytes).map_err(damaged(Space::Current))?;
             if written_at < position {
                 bytes += key.len() + head.bytes.len() + head.omitted_bytes;
-                taken.push((key, head));
+                deleted_entries.push((key, head));
             }
         }
 
-        for entry in taken {
+        for entry in deleted_entries {
             let (key, value) = self.overlay.whole(entry)?;
             expand_key(&mut self.overlay, &self.state, &key, value, position)?;
         }
 
-        let done = Span { start: span.start, end: next.clone().or(span.end) };
-        // A gap here means that a block was lost after the deletion. If the last copy has passed
-        // it, the history lacks the events of the lost keys.
-        self.overlay.note_passed(|| done.clone());
+        let expanded = Span { start: span.start, end: next.clone().or(span.end) };
+        // A gap here means that a block was lost after the deletion. A store that is the last copy
+        // of its keys may pass such a gap, and its history then lacks the events of the lost keys.
+        self.overlay.note_passed(|| expanded.clone());
         self.overlay.tombstones.shrink(next);
-        self.counts.merge_small(&mut self.overlay, &done);
+        self.counts.merge_small(&mut self.overlay, &expanded);
         // The tombstone no longer hides the keys that a repair may find in a preserved store.
-        self.overlay.record_deletion(&done, position.main);
+        self.overlay.record_deletion(&expanded, position.main);
         Ok(())
     }
 

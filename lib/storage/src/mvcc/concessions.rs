@@ -10,6 +10,10 @@
 //! An operation may also supersede a version whose damaged value it has left *unread*, so that the
 //! history lacks it. It notes both kinds of concession in the overlay while it runs, and
 //! [`Store::settle_concessions`] acts on them afterwards.
+//!
+//! Tolerances are compared by their order: `Strict < Lenient < LastCopy < Refusing`. Values may be
+//! left unread from `Lenient` on, and gaps may be passed from `LastCopy` on. After a crash an
+//! operation may be applied again, and its `FirstOutcome` then says what it did the first time.
 
 use std::collections::BTreeSet;
 
@@ -75,9 +79,10 @@ impl<K: Kv> Store<K> {
         }
 
         let span = Span::of_key(key);
-        // A large deletion that covers the key may still be under way.
+        // A large deletion that covers the key may still be under way. The 0 admits any revision.
         let awaits_sweep = self.overlay.tombstones.first_overlapping(&span, 0).is_some();
-        // Deletions are recorded only beside an original, and each further one begins a new list.
+        // Deletions are recorded only while the engine keeps an original, and each further original
+        // begins a new list. So the list is known to be complete only with exactly one.
         let may_lack_records = self.overlay.engine.originals() != 1;
         let is_recorded = self.deletions_within(&span).map_or(true, |deletions| deletions.covers(key));
         awaits_sweep || may_lack_records || is_recorded
@@ -98,8 +103,8 @@ impl<K: Kv> Store<K> {
     pub(super) fn revision_with_concessions(&self, revision: Revision) -> Result<Revision, StoreError> {
         let Some(passed) = self.overlay.concessions.passed.first() else { return Ok(revision) };
         let has_changes = revision > self.state.revision;
-        // The operation may have found no key to change, while nothing says whether it found one at
-        // first. The span was passed, so the check then fails with the gap's error.
+        // If the operation has found no key to change, and no record says whether it found one the
+        // first time, it must fail. The span was passed, so its check yields the gap's error.
         if !has_changes && self.overlay.first_outcome == FirstOutcome::Unknown {
             self.overlay.gaps.check(Space::Current, passed)?;
         }
@@ -127,20 +132,27 @@ impl<K: Kv> Store<K> {
         self.record_unread(&unread, events);
 
         self.break_history(&passed, revision);
-        // No key is missing any more where all were deleted, or where the only one was put again.
+        self.close_gaps_without_lost_keys(&deleted, &passed);
+        self.detach_given_up(&passed);
+
+        let explain = |error| format!("the change is done, but its answer is not known: {error}");
+        incomplete.map(|error| StoreError::Engine(explain(error)))
+    }
+
+    /// Closes the gaps in which no key is missing any more: where all keys were deleted, or where
+    /// the only one was put again.
+    fn close_gaps_without_lost_keys(&mut self, deleted: &[Span], passed: &[Span]) {
+        let tolerance = self.overlay.tolerance;
         let replaced = Vec::from_iter(passed.iter().filter(|span| self.is_replaced_key(span)));
         for span in deleted.iter().chain(replaced).filter(|span| !span.is_empty()) {
-            if self.overlay.gaps.check(Space::Current, span).is_err() {
+            let overlaps_gap = self.overlay.gaps.check(Space::Current, span).is_err();
+            if overlaps_gap {
                 self.overlay.gaps.close(Space::Current, span);
                 if tolerance >= Tolerance::LastCopy {
                     self.counts.recount(&mut self.overlay, span);
                 }
             }
         }
-        self.detach_given_up(&passed);
-
-        let explain = |error| format!("the change is done, but its answer is not known: {error}");
-        incomplete.map(|error| StoreError::Engine(explain(error)))
     }
 
     /// Records that the history lacks the values of the `unread` versions, and takes these

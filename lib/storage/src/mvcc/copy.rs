@@ -8,6 +8,10 @@
 //! log of changes, up to whatever revision the receiver asks for. So the receiver can follow a span
 //! that keeps changing, and stop exactly at its own revision.
 //!
+//! For example, take the base 100, and a key that was put at the revisions 40, 90 and 120. The
+//! first pages have its version of 90, and the further ones its change at 120. The version of 40 is
+//! not copied.
+//!
 //! The source keeps no state. A [`CopyCursor`] means the same at every store that has the span, so
 //! each page may come from another one. The source only has to keep its history from
 //! [`CopyCursor::oldest_needed`] on (`retention.rs`).
@@ -49,12 +53,14 @@ pub struct CopyCursor {
     pub(super) next: Place,
 }
 
-/// A place in a copy. Everything before it has been copied.
+/// A place in a copy. Everything before it has been copied. The derived order is that of the copy,
+/// with all keys before all changes, and `CopyPage::merge` relies on it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Place {
     /// At this key, among the versions that are older than the base.
     Key(Bytes),
-    /// Among the changes: a revision, and the sub-revision and key within it, as in the `Log`.
+    /// Among the changes: a revision, and the sub-revision and key within it. Together they are a
+    /// key of `Space::Log`, the log of changes.
     Change(Revision, Bytes),
 }
 
@@ -69,7 +75,7 @@ impl Place {
         Self::Change(position.main, [&position.sub.to_be_bytes(), key].concat().into())
     }
 
-    /// The place right after a change.
+    /// The place right after a change. The appended 0 makes the successor of its key.
     fn after(position: Position, key: &[u8]) -> Self {
         Self::Change(position.main, [&position.sub.to_be_bytes(), key, &[0]].concat().into())
     }
@@ -182,12 +188,12 @@ impl<S: Reader> View<S> {
         let add = |key: &[u8], position, version: Option<&Version>| page.add(key, position, version);
         let mut next = self.visit_page(parts, cursor, until, bytes_max, add)?;
 
-        // The keys of the first part have ended, but the span may go on behind it. The cursor must
-        // then stay among the keys. With a base up to the first change, there are no older versions
-        // to copy.
-        let has_ended =
-            cursor.next_key().is_some() && next.next_key().is_none() && cursor.base > FIRST_CHANGE;
-        if has_ended
+        // `visit_page` goes on to the changes when the keys of the first part have ended. But if
+        // the span has further keys that may have older versions, the cursor must stay among them.
+        let has_left_keys = cursor.next_key().is_some() && next.next_key().is_none();
+        let may_have_older_versions = cursor.base > FIRST_CHANGE;
+        if has_left_keys
+            && may_have_older_versions
             && let Some(end) = parts.first().and_then(|part| part.end.as_ref())
             && span.contains(end)
         {
@@ -220,13 +226,15 @@ impl<S: Reader> View<S> {
                 self.visit_base(&rest, base, bytes_max, visit)
             }
             Place::Change(revision, within) => {
+                // The page ends with `until`, or before the first range tombstone: a large deletion
+                // whose changes are not in the log yet.
                 let tombstones =
                     spans.iter().filter_map(|span| self.tombstones.first_overlapping(span, *revision));
                 let end = tombstones.fold(until + 1, Revision::min);
                 if *revision >= end {
                     return Ok(cursor.next.clone());
                 }
-                // The place's two parts together are a key of `Log`.
+                // These are the entries of `Log` from the place on, and before the revision `end`.
                 let start = [&revision.to_be_bytes(), &within[..]].concat().into();
                 let changes = Span { start, ..LoggedChange::span(Position::default(), end) };
                 Ok(self.visit_log(spans, changes, bytes_max, visit)?.unwrap_or(Place::before(end)))

@@ -1,7 +1,9 @@
 //! Takes the pages of a copy (`copy.rs`) into a store that applies other spans meanwhile.
 //!
 //! The first pages *go by keys*: they have the versions from before the copy's *base* revision. The
-//! further pages have the changes from the base on, in order.
+//! further pages have the changes from the base on, in order. A `Place` says how far a copy has
+//! come. Places are ordered as the copy visits them, so every `Place::Key` is less than every
+//! `Place::Change`. All writes go to the store's `overlay`, in which they wait for the next flush.
 //!
 //! # How it works
 //! Each change is written as if the store had applied it at its revision. If the store's sweep has
@@ -65,32 +67,27 @@ impl<K: Kv> Store<K> {
         self.check_page(&page)?;
         self.overlay.forget_history();
 
-        let span = &page.span;
         let cursor = &page.cursor;
         // Only the first page of a copy begins at the empty key.
         if cursor.next_key().is_some_and(Bytes::is_empty) {
-            let is_used = self.overlay.tombstones.first_overlapping(span, 0).is_some()
-                || self.overlay.first(Space::Current, span.clone(), Direction::Forward)?.is_some();
-            if is_used {
-                return Err(refused("an empty span at the start of a copy", "keys in it"));
-            }
-            self.record_base(span, cursor.base)?;
+            self.begin_copy_into(&page.span, cursor.base)?;
         }
 
         // The pages that go by keys only add to an empty span, so they cannot fail halfway, and
         // need no undo log.
         let adds_keys = cursor.next_key().is_some();
-        self.overlay.begin(!adds_keys);
+        let may_roll_back = !adds_keys;
+        self.overlay.begin(may_roll_back);
         let mut created_or_deleted = Vec::new();
         for change in page.changes {
             // The key is a slice of the page. A copy lets that be freed.
             let change = CopiedChange { key: Bytes::copy_from_slice(&change.key), ..change };
             let previous = if adds_keys { Ok(None) } else { self.previous_of(&change, cursor.base) };
             let previous = previous.inspect_err(|_| self.overlay.rollback())?;
-            // The change creates or deletes its key.
-            if previous.is_some() != change.version.is_some() {
-                created_or_deleted
-                    .push(CountChange { key: change.key.clone(), is_created: change.version.is_some() });
+            let existed = previous.is_some();
+            let exists = change.version.is_some();
+            if exists != existed {
+                created_or_deleted.push(CountChange { key: change.key.clone(), is_created: exists });
             }
             self.write_change(change, previous);
         }
@@ -102,6 +99,17 @@ impl<K: Kv> Store<K> {
         // back to the beginning of that position.
         self.sweep_from = None;
         Ok(page.next)
+    }
+
+    /// Checks that the span of a new copy is empty, and records that it has no history below
+    /// `base`.
+    fn begin_copy_into(&mut self, span: &Span, base: Revision) -> Result<(), StoreError> {
+        let is_used = self.overlay.tombstones.first_overlapping(span, 0).is_some()
+            || self.overlay.first(Space::Current, span.clone(), Direction::Forward)?.is_some();
+        if is_used {
+            return Err(refused("an empty span at the start of a copy", "keys in it"));
+        }
+        self.record_base(span, base)
     }
 
     /// Raises the revision, so that the pages up to it can be imported.
@@ -132,7 +140,7 @@ impl<K: Kv> Store<K> {
 
     /// Checks everything that does not depend on the store's keys.
     fn check_page(&self, page: &CopyPage) -> Result<(), StoreError> {
-        let CopyPage { span, cursor, changes, next } = page;
+        let CopyPage { cursor, next, .. } = page;
         let base = cursor.base;
         let compacted = self.state.compacted;
         if base > compacted {
@@ -145,63 +153,25 @@ impl<K: Kv> Store<K> {
             Place::Change(..) if self.imports_later_pages => Place::before(REVISION_MAX),
             Place::Change(..) => Place::before(self.state.revision + 1),
         };
-        if next.base != base || next.next < cursor.next || next.next > last {
+        let page_start = &cursor.next;
+        let page_end = &next.next;
+        if next.base != base || page_end < page_start || *page_end > last {
             return Err(refused("a page that ends within the store's revisions", "another end"));
         }
-
-        // The place of the change before the present one.
-        let mut before = None;
-        for CopiedChange { key, position, version } in changes {
-            let (place, revisions) = match cursor.next {
-                Place::Key(_) if version.is_some() => (Place::Key(key.clone()), FIRST_CHANGE..base),
-                Place::Key(_) => return Err(refused("a version", "a deletion")),
-                Place::Change(..) => (Place::at(*position, key), FIRST_CHANGE..REVISION_MAX),
-            };
-            let is_sound = span.contains(key)
-                && check_key(key).is_ok()
-                && revisions.contains(&position.main)
-                && version.as_ref().is_none_or(|version| (1..REVISION_MAX).contains(&version.version))
-                && (&cursor.next..&next.next).contains(&&place)
-                && before.is_none_or(|before| before < place);
-            if !is_sound {
-                return Err(refused("the changes of the span in order", &describe(key, *position)));
-            }
-            before = Some(place);
-        }
-        Ok(())
+        check_changes(page)
     }
 
     /// The version that a change supersedes, decoded and as it is in `Current`; `None` if the key
     /// does not exist. Fails unless the change follows that version.
-    ///
-    /// The value may be left out if the version is not going to be kept. Its bytes are then
-    /// subtracted from the quota's sum here, because [`Store::write_change`] cannot see them.
     fn previous_of(
         &mut self,
         change: &CopiedChange,
         base: Revision,
     ) -> Result<Option<(Version, Bytes)>, StoreError> {
         let CopiedChange { key, position, version } = change;
-        let mut previous = None;
-        // A version that is not kept needs no read of its value.
-        let needs_value = !self.state.is_swept(*position) || !self.overlay.tombstones.is_empty();
-        let head = if needs_value {
-            self.overlay.newest(key, true)?.map(Head::from)
-        } else {
-            self.overlay.get_head(Space::Current, key)?
-        };
-        if let Some(Head { bytes: value, omitted_bytes }) = head {
-            match self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))? {
-                // A large deletion has removed the key, and is now written out for it.
-                Some(deletion) => expand_key(&mut self.overlay, &self.state, key, value, deletion)?,
-                None => {
-                    let decoded = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
-                    self.overlay.account(key, -(omitted_bytes as i64));
-                    previous = Some((decoded, value));
-                }
-            }
-        }
+        let previous = self.read_superseded(key, *position)?;
 
+        // A key's versions are numbered from 1. A deletion has no number.
         let number = version.as_ref().map(|version| version.version);
         let follows = match &previous {
             Some((previous, _)) => {
@@ -220,19 +190,50 @@ impl<K: Kv> Store<K> {
         Ok(previous)
     }
 
+    /// Reads the newest version of `key` for a change at `position`, decoded and as it is in
+    /// `Current`; `None` if the key does not exist.
+    ///
+    /// The value may be left out if the version is not going to be kept. Its bytes are then
+    /// subtracted from the quota's sum here, because [`Store::write_change`] cannot see them.
+    fn read_superseded(
+        &mut self,
+        key: &Bytes,
+        position: Position,
+    ) -> Result<Option<(Version, Bytes)>, StoreError> {
+        // A version that is not kept needs no read of its value.
+        let needs_value = !self.state.is_swept(position) || !self.overlay.tombstones.is_empty();
+        let head = if needs_value {
+            self.overlay.newest(key, true)?.map(Head::from)
+        } else {
+            self.overlay.get_head(Space::Current, key)?
+        };
+        let Some(Head { bytes: value, omitted_bytes }) = head else { return Ok(None) };
+
+        let deletion = self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))?;
+        if let Some(deletion) = deletion {
+            // A large deletion has removed the key, and is now written out for it.
+            expand_key(&mut self.overlay, &self.state, key, value, deletion)?;
+            return Ok(None);
+        }
+        let decoded = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
+        self.overlay.account(key, -(omitted_bytes as i64));
+        Ok(Some((decoded, value)))
+    }
+
     /// Writes a change on top of the key's `previous` version, decoded and as it is in `Current`.
     pub(super) fn write_change(&mut self, change: CopiedChange, previous: Option<(Version, Bytes)>) {
         let CopiedChange { key, position, version } = change;
         let overlay = &mut self.overlay;
         let state = &self.state;
 
-        let detached = previous.as_ref().map_or(0, |(previous, _)| previous.lease);
-        let attached = version.as_ref().map_or(0, |version| version.lease);
-        if detached != attached && detached != 0 {
-            overlay.remove(Space::LeaseKey, attachment_key(detached, &key));
+        // The lease 0 means that there is none.
+        let old_lease = previous.as_ref().map_or(0, |(previous, _)| previous.lease);
+        let new_lease = version.as_ref().map_or(0, |version| version.lease);
+        if old_lease != new_lease && old_lease != 0 {
+            overlay.remove(Space::LeaseKey, attachment_key(old_lease, &key));
         }
-        if detached != attached && attached != 0 {
-            overlay.put(Space::LeaseKey, attachment_key(attached, &key), Bytes::new());
+        if old_lease != new_lease && new_lease != 0 {
+            overlay.put(Space::LeaseKey, attachment_key(new_lease, &key), Bytes::new());
         }
 
         let previous_bytes = previous.as_ref().map_or(0, |(previous, _)| version_bytes(&key, previous));
@@ -256,6 +257,8 @@ impl<K: Kv> Store<K> {
         if pointer == COMPACTED_VERSION {
             overlay.account(&key, -previous_bytes);
         }
+        // Each deletion and some versions leave a milestone, at which reads of the past can start
+        // (`versions.rs`).
         if version.as_ref().is_none_or(Version::leaves_milestone) {
             overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
         }
@@ -272,6 +275,30 @@ impl<K: Kv> Store<K> {
         let put = LoggedChange::encode_put(&mut overlay.arena, pointer, &key, &version);
         overlay.put_encoded(put);
     }
+}
+
+/// Checks that the changes of a page are valid, ascend, and lie between its start and its end.
+fn check_changes(page: &CopyPage) -> Result<(), StoreError> {
+    let CopyPage { span, cursor, changes, next } = page;
+    let mut previous_place: Option<Place> = None;
+    for CopiedChange { key, position, version } in changes {
+        let (place, revisions) = match cursor.next {
+            Place::Key(_) if version.is_some() => (Place::Key(key.clone()), FIRST_CHANGE..cursor.base),
+            Place::Key(_) => return Err(refused("a version", "a deletion")),
+            Place::Change(..) => (Place::at(*position, key), FIRST_CHANGE..REVISION_MAX),
+        };
+        let is_valid = span.contains(key)
+            && check_key(key).is_ok()
+            && revisions.contains(&position.main)
+            && version.as_ref().is_none_or(|version| (1..REVISION_MAX).contains(&version.version));
+        let is_in_page = cursor.next <= place && place < next.next;
+        let ascends = previous_place.is_none_or(|previous| previous < place);
+        if !(is_valid && is_in_page && ascends) {
+            return Err(refused("the changes of the span in order", &describe(key, *position)));
+        }
+        previous_place = Some(place);
+    }
+    Ok(())
 }
 
 fn describe(key: &[u8], Position { main, sub }: Position) -> String {

@@ -1,5 +1,8 @@
 //! What a store knows of its own damage, and what its operations do when they meet some.
 //!
+//! The engine's space `Current` has the newest versions. `Log`, `Past` and `Milestone` have the
+//! history, and `Meta` the store's own state (`record.rs`).
+//!
 //! # What is known
 //! A *damaged value* is an entry whose head, the part before the user's value, can still be read,
 //! so its key and revision are known. A *gap* is a span in which entries may be missing
@@ -88,7 +91,7 @@ impl<K: Kv> Store<K> {
         let mut findings = self.overlay.engine.take_findings();
         findings.values.extend(std::mem::take(&mut self.values.unreviewed));
         let was_sound = self.blocks == Blocks::Sound;
-        let mut has_values = self.record_damaged_values(findings.values)?;
+        let mut has_new_values = self.record_damaged_values(findings.values)?;
 
         self.blocks = findings.blocks;
         if self.blocks.are_lost() {
@@ -96,11 +99,13 @@ impl<K: Kv> Store<K> {
             // The engine may have put the excision off, or have found more damage.
             let findings = self.overlay.engine.take_findings();
             self.blocks = findings.blocks;
-            has_values |= self.record_damaged_values(findings.values)?;
-            return Ok(has_values || was_sound || !self.blocks.are_lost());
+            has_new_values |= self.record_damaged_values(findings.values)?;
+            let have_blocks_changed = was_sound || !self.blocks.are_lost();
+            return Ok(has_new_values || have_blocks_changed);
         }
-        let has_kept = self.keep_wanted_value()?;
-        Ok(has_values || has_kept || was_sound != (self.blocks == Blocks::Sound))
+        let has_operation_waited = self.keep_wanted_value()?;
+        let is_sound = self.blocks == Blocks::Sound;
+        Ok(has_new_values || has_operation_waited || was_sound != is_sound)
     }
 
     /// Adds damaged values to the record, as far as it has room, and flushes it. Returns whether
@@ -134,14 +139,17 @@ impl<K: Kv> Store<K> {
         let has_gap = self.overlay.gaps.of(Space::Past).next().is_some();
         let is_kept = has_gap && self.kept_through(wanted).is_some();
         self.overlay.kept_values.failed_at = None;
-        // Unless the newest original has the value, another one is made. `false` means no room.
-        if !is_kept && !self.excise(K::keep_original)? {
-            // The operation may go on without an original, because it may be what makes room.
-            self.overlay.kept_values.waived_at = Some(self.state.revision);
-        } else if let Some(through) = self.kept_through(wanted) {
-            self.overlay.kept_values.through = through;
-        } else {
-            self.overlay.kept_values.failed_at = Some(self.state.revision);
+        if !is_kept {
+            let has_room = self.excise(K::keep_original)?;
+            if !has_room {
+                // The operation may go on without an original, because it may be what makes room.
+                self.overlay.kept_values.waived_at = Some(self.state.revision);
+                return Ok(true);
+            }
+        }
+        match self.kept_through(wanted) {
+            Some(through) => self.overlay.kept_values.through = through,
+            None => self.overlay.kept_values.failed_at = Some(self.state.revision),
         }
         Ok(true)
     }
@@ -197,7 +205,7 @@ impl<K: Kv> Store<K> {
         let compacted = revisions(0, self.state.compacted);
         let held = Span { end: None, ..revisions(self.sweep_end(), self.sweep_end()) };
         let is_compacted = |gap: &Gap| gap.space == Space::Log && compacted.covers(&gap.span);
-        // Such a gap records that lost keys were given up (`concessions.rs`).
+        // A *break* is a gap that records that lost keys were given up (`concessions.rs`).
         let is_break = |gap: &Gap| gap.space == Space::Milestone && gap.until > self.state.compacted;
         let has_only_gaps = values.is_empty() && !gaps.is_empty();
         Damage {
@@ -309,10 +317,10 @@ impl<K: Kv> Store<K> {
         let state = self.state;
         let mut gaps = overlay.gaps.clone();
         // Whether the engine has asked for the batch. It may put the excision off.
-        let mut is_done = false;
+        let mut is_recorded = false;
 
         let outcome = excise(&mut overlay.engine, &mut |lost| {
-            is_done = true;
+            is_recorded = true;
             let mut batch = Batch::default();
             for (space, span) in lost.iter().cloned() {
                 if RESIDENT.contains(&space) {
@@ -324,29 +332,14 @@ impl<K: Kv> Store<K> {
                     for (key, value) in counts.entries().filter(|(key, _)| span.contains(key)) {
                         batch.push(space, key, Some(value));
                     }
-                } else if matches!(space, Space::Log | Space::Past) {
-                    // The gap ends at the present revision, because the future is not lost. It has
-                    // whole revisions, because members may have different keys of `Log` for one.
-                    let last = span.end.map_or(state.revision, |end| revision_of(&end).min(state.revision));
-                    gaps.add(space, revisions(revision_of(&span.start), last + 1), 0);
                 } else {
-                    // The gap begins at the lowest possible key or later. No key is empty, and no
-                    // deletion would close a gap before the first one.
-                    gaps.add(space, Span { start: span.start.max(Bytes::from_static(&[0])), ..span }, 0);
+                    gaps.add(space, gap_span(space, span, state.revision), 0);
                 }
             }
             for key in &records {
                 batch.push(Space::Meta, key.clone(), None);
             }
-
-            for gap in gaps.iter() {
-                let has_copy = RESIDENT.contains(&gap.space) || gap.space == Space::Count;
-                assert!(!has_copy, "expected no gap in what is also in memory, found {gap:?}");
-            }
-            for old in overlay.gaps.iter() {
-                let stays = gaps.of(old.space).any(|gap| gap.span.covers(&old.span));
-                assert!(stays, "expected an excision to close no gap, found {old:?} missing in {gaps:?}");
-            }
+            assert_gaps_of_excision(&overlay.gaps, &gaps);
 
             let state = State { has_gaps: !gaps.is_empty(), ..state };
             batch.push(Space::Meta, GAPS_KEY, gaps.encode());
@@ -354,7 +347,7 @@ impl<K: Kv> Store<K> {
             batch
         })?;
 
-        if !is_done {
+        if !is_recorded {
             return Ok(outcome);
         }
         overlay.set_gaps(gaps);
@@ -368,6 +361,32 @@ impl<K: Kv> Store<K> {
         // `review_originals` decides by the flushed gaps, so these must include the new ones.
         self.flush()?;
         Ok(outcome)
+    }
+}
+
+/// The span of the gap for the `lost` span of a space, in a store at `revision`.
+fn gap_span(space: Space, lost: Span, revision: Revision) -> Span {
+    if matches!(space, Space::Log | Space::Past) {
+        // The gap ends at the present revision, because the future is not lost. It has whole
+        // revisions, because members may have different keys of `Log` for one.
+        let last = lost.end.map_or(revision, |end| revision_of(&end).min(revision));
+        revisions(revision_of(&lost.start), last + 1)
+    } else {
+        // The gap begins at the lowest possible key or later. No key is empty, and no deletion
+        // would close a gap before the first one.
+        Span { start: lost.start.max(Bytes::from_static(&[0])), ..lost }
+    }
+}
+
+/// Checks the `gaps` after an excision, given those `before` it.
+fn assert_gaps_of_excision(before: &Gaps, gaps: &Gaps) {
+    for gap in gaps.iter() {
+        let has_copy = RESIDENT.contains(&gap.space) || gap.space == Space::Count;
+        assert!(!has_copy, "expected no gap in what is also in memory, found {gap:?}");
+    }
+    for old in before.iter() {
+        let stays = gaps.of(old.space).any(|gap| gap.span.covers(&old.span));
+        assert!(stays, "expected an excision to close no gap, found {old:?} missing in {gaps:?}");
     }
 }
 

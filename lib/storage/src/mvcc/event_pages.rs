@@ -147,20 +147,14 @@ impl<S: Reader> View<S> {
             let heads = self.snapshot.scan_heads(Space::Log, logged, Direction::Forward);
             for (read, entry) in heads.enumerate() {
                 let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
-                let Position { main, sub } = change.position;
                 if bytes >= bytes_max.max(1) || read >= CHANGES_MAX {
-                    // The next page may come from another store. A copy may have the user key of a
-                    // deletion in its log key where its source has not. So the cursor is the bare
-                    // position, unless the page ends among changes that share one.
-                    let start =
-                        if change.position > previous { change.position.key() } else { change.log_key };
-                    let within = if main > previous.main { Bytes::new() } else { start };
-                    page.next = EventCursor { revision: main, within };
+                    page.next = cursor_before(change, previous);
                     break;
                 }
 
                 previous = change.position;
                 if place_in(spans, &change.key).is_some() {
+                    let Position { main, sub } = change.position;
                     let event = self.event(change, prev_kv && main > oldest)?;
                     bytes += event_bytes(&event) + EVENT_OVERHEAD;
                     page.events.push((sub, event));
@@ -168,5 +162,22 @@ impl<S: Reader> View<S> {
             }
             Ok(page)
         })
+    }
+}
+
+/// The cursor of a page that ends before `change`. `previous` is the position of the last change
+/// that was read.
+///
+/// The next page may come from another store. A copy may have the user key of a deletion in its log
+/// key where its source has not. So the cursor has a whole log key only if nothing less will do.
+fn cursor_before(change: LoggedChange, previous: Position) -> EventCursor {
+    let revision = change.position.main;
+    if revision > previous.main {
+        EventCursor::at(revision)
+    } else if change.position > previous {
+        EventCursor { revision, within: change.position.key() }
+    } else {
+        // The page ends among changes that share a position.
+        EventCursor { revision, within: change.log_key }
     }
 }

@@ -16,7 +16,8 @@
 //! a version whose value is *unread*, and the last copy may *pass* a gap, that is, change keys
 //! there as if none were missing. The operation notes this in its *concessions*, which the store
 //! settles afterwards (`concessions.rs`). An `incomplete` answer then becomes an error, although
-//! the change is made.
+//! the change is made. Tolerances are compared by their order, which is
+//! `Strict < Lenient < LastCopy < Refusing`.
 
 use std::{
     cmp::Ordering,
@@ -36,12 +37,16 @@ use super::{
     range::range,
     range_tombstones::LiveReader,
     record::{
-        LoggedChange, Position, Version, attachment_key, damaged, lease_key, milestone_key, split_lease_key,
+        LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, lease_key, milestone_key,
+        split_lease_key,
     },
     state::{State, Window},
     versions::{as_damage, expand_key, newest_version, newest_without_value, supersede},
 };
 use crate::kv::{Direction, Entry, Head, HeadReader, Reader, Space, Span};
+
+/// The lease of a key that has none.
+const NO_LEASE: LeaseId = 0;
 
 /// An operation while it is executed.
 pub(super) struct Execution<'a, K> {
@@ -116,7 +121,52 @@ impl<'a, K: Reader> Execution<'a, K> {
         let with_value = request.ignore_value || self.needs_previous_value(request.prev_kv);
         // Both are the key's newest version: decoded, and encoded as in `Current`.
         let (previous, replaced) = self.newest(&request.key, with_value)?.unzip();
-        if let Some(error) = self.unread_because(previous.as_ref()) {
+        self.concede_for_put(request, previous.as_ref())?;
+        // For a put on its own, etcd checks the lease before the key. In a transaction it does the
+        // reverse, and `check_path_puts` has made both checks already.
+        check_lease(&self.overlay.live(), request)?;
+        check_previous(request, previous.as_ref())?;
+
+        let key = &request.key;
+        let version = self.next_version(request, previous.as_ref());
+        let pointer = match (&previous, replaced) {
+            (Some(previous), Some(replaced)) => {
+                let bytes = version_bytes(key, previous) + replaced.omitted_bytes as i64;
+                self.overlay.note_superseded(version.position, bytes);
+                Some(supersede(self.overlay, &self.before, previous, replaced.bytes))
+            }
+            _ => {
+                self.created_or_deleted.push(CountChange::created(key.clone()));
+                None
+            }
+        };
+
+        let previous_lease = previous.as_ref().map_or(NO_LEASE, |previous| previous.lease);
+        if previous_lease != version.lease {
+            self.detach(previous_lease, key);
+            self.attach(version.lease, key);
+        }
+        self.write_version(key, &version, pointer);
+
+        if self.events.is_none() && !request.prev_kv {
+            return Ok(PutResponse { prev_kv: None });
+        }
+        let previous = previous.map(|previous| previous.into_key_value(key.clone()));
+        if let Some(events) = &mut self.events {
+            let kv = version.into_key_value(key.clone());
+            events.push(Event { kind: EventKind::Put, kv, prev_kv: previous.clone() });
+        }
+        Ok(PutResponse { prev_kv: if request.prev_kv { previous } else { None } })
+    }
+
+    /// Notes the concessions of a put whose previous version is unread, or may be missing in a gap.
+    /// It fails with the damage if the put cannot be made without what is lost.
+    fn concede_for_put(
+        &mut self,
+        request: &PutRequest,
+        previous: Option<&Version>,
+    ) -> Result<(), StoreError> {
+        if let Some(error) = self.unread_because(previous) {
             if request.ignore_value {
                 return Err(error);
             }
@@ -128,67 +178,45 @@ impl<'a, K: Reader> Execution<'a, K> {
             let needs_previous = request.ignore_value || request.ignore_lease;
             self.pass_missing(&request.key, needs_previous, request.prev_kv)?;
         }
+        Ok(())
+    }
 
-        // For a put on its own, etcd checks the lease before the key. In a transaction it does the
-        // reverse, and `check_path_puts` has made both checks already.
-        check_lease(&self.overlay.live(), request)?;
-        check_previous(request, previous.as_ref())?;
-
-        let value = match &previous {
+    /// Takes the next position, and returns the version that a put writes there.
+    fn next_version(&mut self, request: &PutRequest, previous: Option<&Version>) -> Version {
+        let value = match previous {
             Some(previous) if request.ignore_value => previous.value.clone(),
             _ => request.value.clone(),
         };
-        let lease = match &previous {
+        let lease = match previous {
             Some(previous) if request.ignore_lease => previous.lease,
             _ => request.lease,
         };
         let position = self.next_position();
-        let version = Version {
+        Version {
             position,
-            create_revision: previous.as_ref().map_or(position.main, |previous| previous.create_revision),
-            version: previous.as_ref().map_or(1, |previous| previous.version + 1),
+            create_revision: previous.map_or(position.main, |previous| previous.create_revision),
+            version: previous.map_or(1, |previous| previous.version + 1),
             lease,
             value,
-        };
-
-        let key = &request.key;
-        let pointer = match (&previous, replaced) {
-            (Some(previous), Some(replaced)) => {
-                let bytes = version_bytes(key, previous) + replaced.omitted_bytes as i64;
-                self.overlay.note_superseded(position, bytes);
-                Some(supersede(self.overlay, &self.before, previous, replaced.bytes))
-            }
-            _ => {
-                self.created_or_deleted.push(CountChange::created(key.clone()));
-                None
-            }
-        };
-
-        let detached = previous.as_ref().map_or(0, |previous| previous.lease);
-        if detached != lease {
-            self.detach(detached, key);
-            if lease != 0 {
-                self.overlay.put(Space::LeaseKey, attachment_key(lease, key), Bytes::new());
-            }
         }
+    }
+
+    /// Writes a key's new version to `Current` and `Log`, and counts its bytes. `pointer` leads to
+    /// the previous version. Some changes also get a *milestone*, which shortens the search for old
+    /// versions.
+    fn write_version(&mut self, key: &Bytes, version: &Version, pointer: Option<VersionPointer>) {
         if let Some(pointer) = pointer
             && version.leaves_milestone()
         {
-            self.overlay.put(Space::Milestone, milestone_key(key, position), pointer.encode_milestone());
+            self.overlay.put(
+                Space::Milestone,
+                milestone_key(key, version.position),
+                pointer.encode_milestone(),
+            );
         }
-        let encoded = LoggedChange::encode_put(&mut self.overlay.arena, pointer, key, &version);
+        let encoded = LoggedChange::encode_put(&mut self.overlay.arena, pointer, key, version);
         self.overlay.put_encoded(encoded);
-        self.overlay.account(key, version_bytes(key, &version));
-
-        if self.events.is_none() && !request.prev_kv {
-            return Ok(PutResponse { prev_kv: None });
-        }
-        let previous = previous.map(|previous| previous.into_key_value(key.clone()));
-        if let Some(events) = &mut self.events {
-            let kv = version.into_key_value(key.clone());
-            events.push(Event { kind: EventKind::Put, kv, prev_kv: previous.clone() });
-        }
-        Ok(PutResponse { prev_kv: if request.prev_kv { previous } else { None } })
+        self.overlay.account(key, version_bytes(key, version));
     }
 
     pub fn delete(&mut self, request: &DeleteRequest) -> Result<DeleteResponse, StoreError> {
@@ -213,8 +241,8 @@ impl<'a, K: Reader> Execution<'a, K> {
         // The stored counts of keys are updated only after the operation.
         let counts_are_current = self.created_or_deleted.is_empty();
         let window = Window { newest: self.revision(), counts_are_current, ..Window::of(&self.before) };
-        // The read is `Strict`, the default, so that its answer never takes a lost key for absent.
-        let tolerance = std::mem::take(&mut self.overlay.tolerance);
+        // The read is `Strict`, so that its answer never takes a lost key for absent.
+        let tolerance = std::mem::replace(&mut self.overlay.tolerance, Tolerance::Strict);
         let response =
             range(&self.overlay.live(), Window { gaps: Some(&self.overlay.gaps), ..window }, request);
         self.overlay.tolerance = tolerance;
@@ -419,18 +447,18 @@ impl<'a, K: Reader> Execution<'a, K> {
         } else {
             self.overlay.fetch(key, false)?
         };
-        let Some(Head { bytes: value, omitted_bytes }) = head else { return Ok(None) };
-        let version = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
-        let deletion = self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))?;
+        let Some(Head { bytes: encoded, omitted_bytes }) = head else { return Ok(None) };
+        let version = Version::decode_current(encoded.clone()).map_err(damaged(Space::Current))?;
+        let deletion = self.overlay.tombstones.deletion(key, &encoded).map_err(damaged(Space::Current))?;
 
         // The version may move to `Past`, so its value is needed after all.
         if omitted_bytes > 0 && (deletion.is_some() || self.before.pointer_to(&version).in_past) {
             return self.newest(key, true);
         }
         let Some(deletion) = deletion else {
-            return Ok(Some((version, Head { bytes: value, omitted_bytes })));
+            return Ok(Some((version, Head { bytes: encoded, omitted_bytes })));
         };
-        expand_key(self.overlay, &self.before, key, value, deletion)?;
+        expand_key(self.overlay, &self.before, key, encoded, deletion)?;
         Ok(None)
     }
 
@@ -440,8 +468,14 @@ impl<'a, K: Reader> Execution<'a, K> {
         position
     }
 
+    fn attach(&mut self, lease: LeaseId, key: &[u8]) {
+        if lease != NO_LEASE {
+            self.overlay.put(Space::LeaseKey, attachment_key(lease, key), Bytes::new());
+        }
+    }
+
     fn detach(&mut self, lease: LeaseId, key: &[u8]) {
-        if lease != 0 {
+        if lease != NO_LEASE {
             self.overlay.remove(Space::LeaseKey, attachment_key(lease, key));
         }
     }
@@ -617,7 +651,7 @@ fn check_previous(request: &PutRequest, previous: Option<&Version>) -> Result<()
 }
 
 pub(super) fn check_lease<R: Reader>(reader: &R, request: &PutRequest) -> Result<(), StoreError> {
-    let needs_lease = request.lease != 0 && !request.ignore_lease;
+    let needs_lease = request.lease != NO_LEASE && !request.ignore_lease;
     if needs_lease && reader.get(Space::Lease, &lease_key(request.lease))?.is_none() {
         return Err(StoreError::LeaseNotFound(request.lease));
     }

@@ -8,6 +8,10 @@
 //! The replica records a [`FirstOutcome`] for each operation, and hands it back before it repeats
 //! the operation. The outcome of a transaction is its *path*: a *choice* for each transaction that
 //! ran, nested ones included, which says whether its comparisons held.
+//!
+//! A `FirstOutcome` is `None` for an operation that runs for the first time. Otherwise it is
+//! `Unchanged` if no key has changed, `Changed` with the path in its bits, or `Unknown` if no
+//! record tells. The path "held, failed, held" has `failures: 0b010`.
 
 use super::{
     Compare, CompareTarget, FirstOutcome, Outcome, RequestOp, ResponseOp, Store, StoreError, Tolerance,
@@ -108,6 +112,7 @@ impl<K> Overlay<K> {
             return Ok(None);
         }
         let FirstOutcome::Changed { failures } = self.binding_outcome() else {
+            // The transaction may have run before, but no recorded path binds it.
             self.check_counters(txn)?;
             return Ok(None);
         };

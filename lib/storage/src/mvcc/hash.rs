@@ -92,10 +92,13 @@ impl<S: Reader> View<S> {
         revision: Revision,
         bytes_max: usize,
     ) -> Result<(u64, CopyCursor), StoreError> {
-        let mut sum = Sum::default();
-        let add = |key: &[u8], position, version: Option<&Version>| sum.add(key, position, version);
+        let mut sum = 0_u64;
+        let mut buffer = Vec::new();
+        let add = |key: &[u8], position, version: Option<&Version>| {
+            sum = sum.wrapping_add(hash_of_change(&mut buffer, key, position, version));
+        };
         let next = self.visit_page(std::slice::from_ref(span), cursor, revision, bytes_max, add)?;
-        Ok((sum.hash, next))
+        Ok((sum, next))
     }
 
     /// Hashes all data: versions, leases, the attachments of keys to them, the owner's entries of
@@ -137,12 +140,11 @@ impl<S: Reader> View<S> {
     /// order in which they are read.
     fn sums(&self, spans: &[Span], compacted: Revision, revision: Revision) -> Result<Vec<u64>, StoreError> {
         let mut sums = vec![0_u64; spans.len()];
-        let mut sum = Sum::default();
+        let mut buffer = Vec::new();
         self.visit_changes(spans, compacted, revision, |key, position, version| {
-            // `sum` only lends its buffer: each hash is moved on to the total of its span.
-            sum.add(key, position, version);
+            let hash = hash_of_change(&mut buffer, key, position, version);
             let total = &mut sums[place_in(spans, key).expect("only the keys of the spans are visited")];
-            *total = total.wrapping_add(std::mem::take(&mut sum.hash));
+            *total = total.wrapping_add(hash);
             Ok::<(), StoreError>(())
         })?;
         Ok(sums)
@@ -173,19 +175,10 @@ impl Hasher {
     }
 }
 
-/// A hash of versions and deletions that does not depend on their order.
-#[derive(Default)]
-struct Sum {
-    hash: u64,
-    /// The encoding of the last change; kept for its allocation.
-    one: Vec<u8>,
-}
-
-impl Sum {
-    fn add(&mut self, key: &[u8], position: Position, version: Option<&Version>) {
-        let one = &mut self.one;
-        one.clear();
-        put_change(one, key, position, version);
-        self.hash = self.hash.wrapping_add(xxh3_64(one));
-    }
+/// The hash of one version, or of a deletion for `None`. The caller keeps the `buffer` for the
+/// encoding, so that one allocation serves all changes.
+fn hash_of_change(buffer: &mut Vec<u8>, key: &[u8], position: Position, version: Option<&Version>) -> u64 {
+    buffer.clear();
+    put_change(buffer, key, position, version);
+    xxh3_64(buffer)
 }

@@ -197,7 +197,7 @@ impl<T: Staging> Importer<T> {
         }
         let lease = Lease { ttl_seconds, remaining_seconds: None };
         self.overlay.put(Space::Lease, lease_key(id), lease.encode());
-        self.written(0)
+        self.add_to_batch_size(0)
     }
 
     /// Sets the owner's entry `name`.
@@ -216,7 +216,7 @@ impl<T: Staging> Importer<T> {
         ChangeWriter { overlay: &mut self.overlay, state: self.state, has_lease }.add(change, self.last)?;
         self.last = Some(position);
         self.state.revision = self.state.revision.max(position.main);
-        self.written(kv.key.len() + kv.value.len())
+        self.add_to_batch_size(kv.key.len() + kv.value.len())
     }
 
     /// Ends the import at the last change or at `revision`, whichever is later. `applied_index` is
@@ -245,7 +245,7 @@ impl<T: Staging> Importer<T> {
     }
 
     /// Counts an entry with so many bytes of key and value, and flushes if the batch is full.
-    fn written(&mut self, bytes: usize) -> Result<(), StoreError> {
+    fn add_to_batch_size(&mut self, bytes: usize) -> Result<(), StoreError> {
         self.pending_bytes += bytes + CHANGE_BYTES;
         if self.pending_bytes < BATCH_BYTES { Ok(()) } else { self.flush_with_progress() }
     }
@@ -300,9 +300,9 @@ impl<T: Reader> ChangeWriter<'_, T> {
             }
             None => None,
         };
-        // The number of the key's present version; 0 if it has none.
-        let number = previous.as_ref().map_or(0, |(version, _)| version.version);
-        let is_next = if *deleted { number > 0 } else { kv.version == number + 1 };
+        // Versions count from 1, so 0 stands for a key that does not exist.
+        let present_version = previous.as_ref().map_or(0, |(version, _)| version.version);
+        let is_next = if *deleted { present_version > 0 } else { kv.version == present_version + 1 };
         // Compaction may have removed the version before.
         let may_skip = position.main <= self.state.compacted && (*deleted || kv.version >= 1);
         if !is_next && !may_skip {
@@ -319,15 +319,15 @@ impl<T: Reader> ChangeWriter<'_, T> {
         // The key may be a slice of a large buffer. A copy lets that be freed.
         let kv = &KeyValue { key: Bytes::copy_from_slice(&kv.key), ..kv.clone() };
         if position.main < self.state.compacted {
-            self.keep(kv, position, *deleted);
+            self.write_compacted(kv, position, *deleted);
         } else {
-            self.log(kv, position, *deleted, previous);
+            self.write_watchable(kv, position, *deleted, previous);
         }
         Ok(replaced)
     }
 
     /// Takes over a change before the compacted revision, of which only the result counts.
-    fn keep(&mut self, kv: &KeyValue, position: Position, deleted: bool) {
+    fn write_compacted(&mut self, kv: &KeyValue, position: Position, deleted: bool) {
         if deleted {
             self.overlay.remove(Space::Current, kv.key.clone());
             return;
@@ -338,12 +338,19 @@ impl<T: Reader> ChangeWriter<'_, T> {
 
     /// Takes over a change that can be watched. `previous` is the key's present version, decoded
     /// and as it is in `Current`.
-    fn log(&mut self, kv: &KeyValue, position: Position, deleted: bool, previous: Option<(Version, Bytes)>) {
+    fn write_watchable(
+        &mut self,
+        kv: &KeyValue,
+        position: Position,
+        deleted: bool,
+        previous: Option<(Version, Bytes)>,
+    ) {
         let compacted = self.state.compacted;
-        // A change at the compacted revision keeps its previous version only if that is of the same
-        // revision. A key's first version has none.
+        let is_first_version = !deleted && kv.version == 1;
         let pointer = match previous {
-            _ if !deleted && kv.version == 1 => None,
+            _ if is_first_version => None,
+            // A change at the compacted revision keeps its previous version only if that is of the
+            // same revision.
             Some((previous, value)) if position.main > compacted || previous.position.main == compacted => {
                 Some(supersede(self.overlay, &self.state, &previous, value))
             }
@@ -356,6 +363,9 @@ impl<T: Reader> ChangeWriter<'_, T> {
         {
             self.overlay.put(Space::Milestone, milestone_key(&kv.key, position), pointer.encode_milestone());
         }
+
+        // Each arm updates `Current`, and gives the entry for `Log`. A deletion always has a
+        // pointer, so the second arm is for puts.
         let change = match pointer {
             Some(pointer) if deleted => {
                 self.overlay.remove(Space::Current, kv.key.clone());

@@ -10,6 +10,11 @@
 //! fail in a *gap*, a span in which entries may be missing, unless the [`Tolerance`] or [`Ignored`]
 //! lets them pass. The *head* of an entry is the part without the user's value, which can be read
 //! even if that value is damaged.
+//!
+//! Tolerances are compared by their order, in which each allows more than the one before it.
+//! `Strict` fails when it needs damaged data. `Lenient` may supersede a version without reading its
+//! damaged value. `LastCopy` also passes the gaps among keys. `Refusing` refuses an operation that
+//! still depends on lost data.
 
 use std::{collections::BTreeMap, ops::Bound};
 
@@ -241,7 +246,7 @@ impl<K> Overlay<K> {
     where
         K: Reader,
     {
-        if let Some(known) = self.known(Space::Current, key, with_value) {
+        if let Some(known) = self.entry_in_memory(Space::Current, key, with_value) {
             return Ok(known);
         }
         let found = if with_value {
@@ -249,7 +254,7 @@ impl<K> Overlay<K> {
         } else {
             self.engine.get_beginning(Space::Current, key)?
         };
-        self.guard(Space::Current, key, found.map(|value| Bytes::copy_from_slice(&value)))
+        self.fail_if_lost(Space::Current, key, found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     /// As [`Overlay::newest`] without the value, but it remembers the entry for the operation's
@@ -268,10 +273,13 @@ impl<K> Overlay<K> {
 
         let copy = |head: Head| Head { bytes: Bytes::copy_from_slice(&head.bytes), ..head };
         let head = match self.cache.get(key, is_wanted) {
-            None => self.guard(Space::Current, key, self.engine.get_head(Space::Current, key)?.map(copy))?,
-            cached if is_wanted => cached,
             // Remembering a cached entry would cost as much as finding it in the cache again.
-            cached => return Ok(cached),
+            Some(cached) if !is_wanted => return Ok(Some(cached)),
+            Some(cached) => Some(cached),
+            None => {
+                let found = self.engine.get_head(Space::Current, key)?.map(copy);
+                self.fail_if_lost(Space::Current, key, found)?
+            }
         };
         // Nothing is remembered while there are gaps, because the next read may have a stricter
         // tolerance, and must then fail where this one has found nothing.
@@ -302,7 +310,9 @@ impl<K> Overlay<K> {
         let Some(head) = self.newest(key, false)? else { return Err(error) };
         let position = Version::decode_position(&head).map_err(damaged(Space::Current))?;
         let is_kept = position.main <= self.kept_values.through;
-        if needs_original && !is_kept && self.kept_values.waived_at.is_none() {
+        // The need is waived if the disk had no room for an original.
+        let is_waived = self.kept_values.waived_at.is_some();
+        if needs_original && !is_kept && !is_waived {
             self.kept_values.wanted = Some(position.main);
             return Err(error);
         }
@@ -374,9 +384,11 @@ impl<K> Overlay<K> {
 
     /// The gaps that reads of a space must not pass; `None` if they may pass all.
     #[inline]
-    fn guards(&self, space: Space) -> Option<&Gaps> {
+    fn blocking_gaps(&self, space: Space) -> Option<&Gaps> {
+        if self.gaps.is_empty() {
+            return None;
+        }
         let is_ignored = match (self.ignored, space) {
-            _ if self.gaps.is_empty() => true,
             (Ignored::All, _) | (Ignored::Log, Space::Log) => true,
             (_, Space::Current | Space::LeaseKey) => self.tolerance >= Tolerance::LastCopy,
             _ => false,
@@ -384,18 +396,23 @@ impl<K> Overlay<K> {
         (!is_ignored).then_some(&self.gaps)
     }
 
-    /// Passes on the result of a read, but fails if it has found nothing within such a gap.
+    /// Passes on the result of a read, but fails if it has found nothing within a blocking gap.
     #[inline]
-    fn guard<T>(&self, space: Space, key: &[u8], found: Option<T>) -> Result<Option<T>, KvError> {
-        match self.guards(space) {
+    fn fail_if_lost<T>(&self, space: Space, key: &[u8], found: Option<T>) -> Result<Option<T>, KvError> {
+        match self.blocking_gaps(space) {
             Some(gaps) => gaps.guard(space, key, found),
             None => Ok(found),
         }
     }
 
-    /// The part of a span before the first such gap, and the error with which a scan then ends.
-    fn limit<T>(&self, space: Space, span: Span, direction: Direction) -> (Span, Option<Result<T, KvError>>) {
-        match self.guards(space) {
+    /// The part of a span before its first blocking gap, and the error that then ends a scan.
+    fn cut_at_gap<T>(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> (Span, Option<Result<T, KvError>>) {
+        match self.blocking_gaps(space) {
             Some(gaps) => gaps.limit(space, span, direction),
             None => (span, None),
         }
@@ -403,7 +420,7 @@ impl<K> Overlay<K> {
 
     /// The entry, if it is known without reading the engine. `Some(None)` means that it is known to
     /// be absent.
-    fn known(&self, space: Space, key: &[u8], with_value: bool) -> Option<Option<Bytes>> {
+    fn entry_in_memory(&self, space: Space, key: &[u8], with_value: bool) -> Option<Option<Bytes>> {
         if let Some(changed) = self.changes[space as usize].get(key) {
             return Some(changed.clone());
         }
@@ -475,23 +492,23 @@ impl<K> Overlay<K> {
 
 impl<K: Reader> Reader for Overlay<K> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        match self.known(space, key, true) {
+        match self.entry_in_memory(space, key, true) {
             Some(known) => Ok(known),
-            None => self.guard(space, key, self.engine.get(space, key)?),
+            None => self.fail_if_lost(space, key, self.engine.get(space, key)?),
         }
     }
 
     fn get_beginning(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        match self.known(space, key, false) {
+        match self.entry_in_memory(space, key, false) {
             Some(known) => Ok(known),
-            None => self.guard(space, key, self.engine.get_beginning(space, key)?),
+            None => self.fail_if_lost(space, key, self.engine.get_beginning(space, key)?),
         }
     }
 
     fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
-        match self.known(space, key, true) {
+        match self.entry_in_memory(space, key, true) {
             Some(known) => Ok(known.map(Head::from)),
-            None => self.guard(space, key, self.engine.get_head(space, key)?),
+            None => self.fail_if_lost(space, key, self.engine.get_head(space, key)?),
         }
     }
 
@@ -501,9 +518,9 @@ impl<K: Reader> Reader for Overlay<K> {
         span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
-        let (span, end) = self.limit(space, span, direction);
+        let (span, gap_error) = self.cut_at_gap(space, span, direction);
         let changed = self.changed(space, &span, direction);
-        merged(self.engine.scan(space, span, direction), changed, direction).chain(end)
+        merged(self.engine.scan(space, span, direction), changed, direction).chain(gap_error)
     }
 
     fn scan_heads(
@@ -512,9 +529,9 @@ impl<K: Reader> Reader for Overlay<K> {
         span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
-        let (span, end) = self.limit(space, span, direction);
+        let (span, gap_error) = self.cut_at_gap(space, span, direction);
         let changed = self.changed(space, &span, direction).map(|(key, value)| (key, value.map(Head::from)));
-        merged(self.engine.scan_heads(space, span, direction), changed, direction).chain(end)
+        merged(self.engine.scan_heads(space, span, direction), changed, direction).chain(gap_error)
     }
 }
 

@@ -6,6 +6,13 @@
 //! within the operation (`steps.rs`). All keys of one deletion share that position, as those of a
 //! large deletion do in any store (`range_tombstones.rs`). The position thus depends neither on the
 //! spans nor on the keys of other stores.
+//!
+//! All stores must also run the same steps. These follow from the operation's *decision*, which has
+//! the *path* through a transaction's branches. A store is given the decision, or makes it from its
+//! own keys.
+//!
+//! A damaged store may apply an entry again after a crash. It is then told what the entry did the
+//! first time, and follows that instead of its incomplete keys (`first_outcome.rs`).
 
 use super::{
     Decision, DeleteRequest, Event, Events, KeyRange, Operation, RangeRequest, RangeResponse, Revision, Step,
@@ -39,7 +46,8 @@ pub struct AppliedParts {
     pub revision: Revision,
     /// The changes by step and key; empty if not requested.
     pub events: Vec<Event>,
-    /// As [`Applied::later`](super::Applied::later). Then `events` is not complete.
+    /// The range of a large deletion, whose events come later. Then `events` is not complete. See
+    /// [`Applied::later`](super::Applied::later).
     pub later: Option<KeyRange>,
 }
 
@@ -65,20 +73,14 @@ impl<K: Kv> Store<K> {
         let revision = self.state.revision + 1;
         let mut applied = AppliedParts { parts: Ok(Vec::new()), revision, events: Vec::new(), later: None };
 
-        // The events are kept in memory if watches at other members have lately asked for previous
-        // versions (`recent_events.rs`). For a range or a lease they are not collected for that
-        // alone: the previous values may be many, and of keys that nobody watches.
-        let is_revocation = matches!(operation, Operation::LeaseRevoke { .. });
-        let is_bounded = || operation.all_keys(&mut |_| true) && !is_revocation;
-        let is_kept = self.overlay.recent.is_wanted(revision)
-            && !self.is_damaged()
-            && (events == Events::Collect || is_bounded());
+        // Events that the caller does not want may still be collected, to be kept in memory.
         let requested = events;
-        let events = if is_kept { Events::Collect } else { events };
+        let keeps_events = self.keeps_recent_events(operation, revision, requested);
+        let events = if keeps_events { Events::Collect } else { requested };
 
         let mut sub_revisions = Vec::new();
-        // A damaged store may be told that the operation changed no key when it was first applied,
-        // before a crash. It is then not run again (`first_outcome.rs`).
+        // An operation that changed no key the first time is not run again.
+        let is_revocation = matches!(operation, Operation::LeaseRevoke { .. });
         let is_skipped = self.overlay.must_change_nothing() && !is_revocation;
         applied.parts = match (operation, spans) {
             (Operation::LeaseRevoke { id }, _) => {
@@ -97,8 +99,9 @@ impl<K: Kv> Store<K> {
             _ => self.run_parts(operation, decision, spans, events, &mut applied, &mut sub_revisions),
         };
 
-        // The error of a skipped operation looks fatal, but nothing has to be taken back. If the
-        // operation must be repeated after a repair, `take_back` fails, and no revision is taken.
+        // A fatal error, such as damage, undoes the operation. If it must be repeated after a
+        // repair, `take_back` fails, and no revision is taken. Otherwise it counts as refused. The
+        // error of a skipped operation looks fatal too, but nothing has to be undone.
         if !is_skipped
             && let Err(error) = &applied.parts
             && error.is_fatal()
@@ -108,12 +111,14 @@ impl<K: Kv> Store<K> {
             applied.later = None;
         }
         self.state.revision = revision;
-        // This records what the operation has done without damaged data, which may cost its answer.
+        // The *concessions* are what the operation has done without some damaged data. If they have
+        // left its answer incomplete, an error replaces that.
         if let Some(error) = self.settle_concessions(revision, &mut applied.events) {
             applied.parts = Err(error);
         }
 
-        if is_kept && applied.later.is_none() {
+        let has_all_events = applied.later.is_none();
+        if keeps_events && has_all_events {
             // Only `run_parts` lists sub-revisions. The other operations have the single step 0.
             let sub_revisions = sub_revisions.into_iter().chain(std::iter::repeat(0));
             self.overlay.recent.add(revision, sub_revisions.zip(&applied.events));
@@ -124,6 +129,21 @@ impl<K: Kv> Store<K> {
             applied.events.clear();
         }
         Ok(applied)
+    }
+
+    /// Whether the events of an operation are kept in memory, because watches at other members have
+    /// lately asked for previous versions (`recent_events.rs`).
+    fn keeps_recent_events(&self, operation: &Operation, revision: Revision, requested: Events) -> bool {
+        if !self.overlay.recent.is_wanted(revision) || self.is_damaged() {
+            return false;
+        }
+        if requested == Events::Collect {
+            return true;
+        }
+        // For a range or a lease they are not collected for that alone: the previous values may be
+        // many, and of keys that nobody watches.
+        let names_only_single_keys = operation.all_keys(&mut |_| true);
+        names_only_single_keys && !matches!(operation, Operation::LeaseRevoke { .. })
     }
 
     /// Runs an operation that has one step, and whose result is not needed.

@@ -18,7 +18,8 @@
 //! shows that the sum is stale.
 //!
 //! Without a valid sum, the store counts a snapshot of its engine in steps, and adds the changes
-//! since. The same happens after an import, and after a snapshot was installed.
+//! since. The same happens after an import, and after a snapshot was installed. The sum is kept in
+//! the *overlay*, with the changes that are not flushed to the engine yet.
 //!
 //! # Guarantees
 //! The size never includes more than etcd would store, except for history that a hold keeps
@@ -62,7 +63,8 @@ impl<K: Kv> Store<K> {
         let sum = self.sum();
         // `ceiling` is the size at the compaction. Growth beyond it is taken to replace compacted
         // history, and does not count. But the sweep cannot remove more than there was then, so at
-        // least the sum minus the ceiling remains.
+        // least the sum minus the ceiling remains. With a ceiling of 100, the sums 80, 150 and 230
+        // count as 80, 100 and 130.
         self.sizing.ceiling.map_or(sum, |ceiling| sum.min(ceiling).max(sum.saturating_sub(ceiling)))
     }
 
@@ -85,7 +87,8 @@ impl<K: Kv> Store<K> {
                 self.restart_count()?;
                 return Err(error);
             }
-            bytes => self.overlay.sum_bytes += bytes?,
+            Err(error) => return Err(error),
+            Ok(bytes) => self.overlay.sum_bytes += bytes,
         }
         if !recount.is_done() {
             return Ok(Sweep::Unfinished);
@@ -98,9 +101,10 @@ impl<K: Kv> Store<K> {
     pub(super) fn load_size(&mut self) -> Result<(), StoreError> {
         self.overlay.assert_content_flushed();
         let checksum = xxh3_64(&self.state.encode_with(&self.overlay.tombstones));
-        let stored =
+        let entry =
             self.overlay.get(Space::Meta, &SIZE_KEY)?.and_then(|value| StoredSize::decode(value).ok());
-        let stored = stored.filter(|size| size.state_checksum == checksum).map(|size| size.sum);
+        // A stale sum counts as none.
+        let stored = entry.filter(|size| size.state_checksum == checksum).map(|size| size.sum);
         let recount = stored.is_none().then(|| Recount::of(self.overlay.engine.snapshot(), self.state));
         self.overlay.sum_bytes = stored.map_or(0, u64::cast_signed);
         self.overlay.spans = SpanSums::default();

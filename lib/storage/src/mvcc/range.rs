@@ -11,6 +11,8 @@
 //! - A sort target other than the key *without* an order takes the first `limit + 1` keys in key
 //!   order, sorts these, and then cuts.
 //! - `count_only` returns the count and nothing else.
+//! - A limit or a filter's bound of 0 means none. A range with an empty end is a single key, and
+//!   one whose end is the byte 0 has no upper bound.
 //!
 //! # Cost
 //! A page in key order, forward or backward, decodes `limit + 1` records; the keys after them are
@@ -259,16 +261,10 @@ fn collect(
     count_beyond: impl Fn(&[u8]) -> Result<u64, StoreError>,
 ) -> Result<RangeResponse, StoreError> {
     let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-    let by_key = request.sort_target == SortTarget::Key;
-    // Whether the keys for the answer are the first ones that are read and pass the filters.
-    let in_order = match request.sort_order {
-        // Without an order the first keys are taken, whatever the sort target.
-        SortOrder::None => !has_filters(request) || by_key,
-        SortOrder::Ascend => by_key,
-        SortOrder::Descend => by_key && backward,
-    };
-    // In key order, decoding stops one key beyond the limit. Sorting reads all keys, and drops
-    // those beyond the limit from time to time.
+    let takes_first_keys = takes_first_keys(request, backward);
+    // One key beyond the limit shows that there are more. If the first keys are taken, decoding
+    // stops there. Otherwise all keys are read, and from time to time they are sorted and pruned:
+    // with a limit of 10, from 86 keys down to 11.
     let kept_max = limit.saturating_add(1);
     let pruned_at = kept_max.saturating_mul(2).saturating_add(SORT_SLACK);
 
@@ -281,25 +277,28 @@ fn collect(
         if !matches_filters(request, &found) {
             continue;
         }
+        // A value that is needed for sorting is dropped only at the end.
         if request.keys_only && request.sort_target != SortTarget::Value {
             found.value = Bytes::new();
         }
         kvs.push(found);
-        if in_order
+        if takes_first_keys
             && kvs.len() == kept_max
             && let Some(last) = kvs.last()
         {
             count += count_beyond(&last.key)? as i64;
             break;
         }
-        if !in_order && kvs.len() >= pruned_at {
+        if !takes_first_keys && kvs.len() >= pruned_at {
             sort(&mut kvs, request);
             kvs.truncate(kept_max);
         }
     }
 
-    // The second case is etcd's quirk: the first keys are sorted by a target without an order.
-    if !in_order || (!by_key && request.sort_order == SortOrder::None) {
+    // This is etcd's quirk: the first keys are taken, and then only these are sorted.
+    let has_target_without_order =
+        request.sort_target != SortTarget::Key && request.sort_order == SortOrder::None;
+    if !takes_first_keys || has_target_without_order {
         sort(&mut kvs, request);
     }
     let more = kvs.len() > limit;
@@ -310,6 +309,17 @@ fn collect(
         }
     }
     Ok(RangeResponse { kvs, more, count })
+}
+
+/// Whether the keys for the answer are the first ones that are read and pass the filters.
+fn takes_first_keys(request: &RangeRequest, backward: bool) -> bool {
+    let by_key = request.sort_target == SortTarget::Key;
+    match request.sort_order {
+        // Without an order and without filters, the first keys are taken whatever the sort target.
+        SortOrder::None => !has_filters(request) || by_key,
+        SortOrder::Ascend => by_key,
+        SortOrder::Descend => by_key && backward,
+    }
 }
 
 /// A sorted answer is pruned at this number of keys beyond twice the limit.

@@ -5,6 +5,14 @@
 //! step asks a question, the owner carries it to a peer, and then either gives the answer to
 //! [`Store::take_repair`] or postpones the question.
 //!
+//! `Current` has the newest version of each key. `Log` has the changes, each with a *pointer* to
+//! the previous version of its key, which is in `Log` or in `Past`. A *milestone* is a copy of a
+//! pointer, and an *attachment* says that a lease has a key.
+//!
+//! `self.repair` has the progress between steps (`repair_progress.rs`). Its `asked` is the one open
+//! question. Its `fill` is the work on a gap in `Log`. Its `walk` is a pass over `Log` that follows
+//! each pointer, to close the gaps in `Past` and `Milestone`.
+//!
 //! # Problem
 //! Equal stores have different entries in their engines: they have swept, expanded and copied to
 //! different points, and are at different revisions. So a store cannot copy a peer's block. It asks
@@ -158,8 +166,8 @@ impl<K: Kv> Store<K> {
         let repair = &mut self.repair;
         match repair.asked.take() {
             Some(Question::Versions(wanted)) => {
-                // The question is either from the walk over the history, which then skips its
-                // present step, or about damaged values.
+                // If `after_step` is set, the question is from the walk, which then skips its
+                // present step. Otherwise it is about damaged values.
                 if let Some(walk) = &mut repair.walk
                     && let Some(after_step) = walk.after_step.take()
                 {
@@ -230,7 +238,8 @@ impl<K: Kv> Store<K> {
             }
             Question::Versions(_) => {
                 let walk = self.repair.walk.as_ref()?;
-                if walk.after_step.is_some() { walk.whole_from } else { None }
+                let is_from_walk = walk.after_step.is_some();
+                if is_from_walk { walk.whole_from } else { None }
             }
             Question::Changes { .. } | Question::Keys { .. } => None,
         }

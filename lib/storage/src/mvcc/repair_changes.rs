@@ -1,9 +1,14 @@
 //! The steps of a repair (`repair.rs`) for gaps in the log of changes.
 //!
+//! The space `Log` has the changes by *position*: a revision, and a number within it. Each change
+//! has a pointer to the previous version of its key, which is in `Log` or in the space `Past`. A
+//! peer sends only the position of that version, because its space may differ between stores.
+//!
 //! A gap in `Log` is a span of revisions whose changes may be missing. They are fetched from peers,
 //! one span of keys at a time, because each peer may hold other keys. The progress is a [`Fill`].
-//! Each change has a pointer to the previous version of its key, which is in `Log` or in `Past`.
-//! The peer sends only its position, because the space may differ between stores.
+//! So a question has two spans: `changes` is a span of `Log`, and `keys` one of the clients' keys.
+//! If the revisions 50 to 80 are missing, and the first answer covers only 50 to 60 of the keys `a`
+//! to `m`, the next question is about 61 to 80 of these keys. The other keys begin at 50 again.
 //!
 //! Only the history that the store keeps is fetched: from the compacted revision on, or from an
 //! earlier one if a *hold* retains that (`retention.rs`).
@@ -26,14 +31,12 @@ impl<K: Kv> Store<K> {
     /// Asks for the changes of the next gap in `Log`, or closes a part that needs none. Returns
     /// whether there was such work. `held` has the spans of this store's keys.
     pub(super) fn ask_for_changes(&mut self, held: &[Span]) -> Result<bool, StoreError> {
-        let State { compacted, swept, .. } = self.state;
         let has_gap = self.overlay.gaps.of(Space::Log).next().is_some();
         self.repair.given_up_below = if has_gap { self.base_of_all()? } else { 0 };
+
         // Where the sweep has passed, changes are only read through pointers. So that part of the
         // gap becomes one in `Past`, for which the walk follows the pointers (`repair_walk.rs`).
-        let passed = revisions(0, compacted.min(swept.main));
-        let first = self.overlay.gaps.of(Space::Log).next().map(|gap| gap.span.intersection(&passed));
-        if let Some(span) = first.filter(|span| !span.is_empty()) {
+        if let Some(span) = self.swept_part_of_first_gap() {
             self.overlay.gaps.close(Space::Log, &span);
             self.add_past_gap(span);
             return Ok(true);
@@ -52,28 +55,35 @@ impl<K: Kv> Store<K> {
         let changes = gap.span.intersection(&kept);
         // A peer has the pointers of all changes after its oldest revision.
         let oldest_needed = from.max(revision_of(&changes.start) - 1);
-        let fill = self.repair.fill.take().filter(|fill| fill.changes == changes);
-        let mut fill = fill.unwrap_or_else(|| Fill {
-            gap: gap.clone(),
-            from,
-            next: changes.start.clone(),
-            changes,
-            keys: held.to_vec(),
-        });
-        fill.gap = gap.clone();
-        fill.from = from;
+        let fill = match self.repair.fill.take() {
+            Some(begun) if begun.changes == changes => Fill { gap: gap.clone(), from, ..begun },
+            _ => Fill { gap: gap.clone(), from, next: changes.start.clone(), changes, keys: held.to_vec() },
+        };
 
         // If no span of keys is left, all changes have been fetched.
         let Some(keys) = fill.keys.first().cloned() else {
             self.overlay.gaps.close(Space::Log, &fill.changes);
             return Ok(true);
         };
-        let name = |entry| LoggedChange::decode_head(entry).map(|change| (change.key, change.position));
+
+        // The question is about the beginning of the rest. `known` has fingerprints of the changes
+        // that this store has there.
+        let key_and_position =
+            |entry| LoggedChange::decode_head(entry).map(|change| (change.key, change.position));
         let rest = Span { start: fill.next.clone(), ..fill.changes.clone() };
-        let (changes, known) = self.known(Space::Log, rest, name)?;
+        let (changes, known) = self.known(Space::Log, rest, key_and_position)?;
         self.repair.asked = Some(Question::Changes { changes, keys, compacted: oldest_needed, known });
         self.repair.fill = Some(fill);
         Ok(true)
+    }
+
+    /// The part of the first gap in `Log` that is compacted, and that the sweep has passed.
+    fn swept_part_of_first_gap(&self) -> Option<Span> {
+        let State { compacted, swept, .. } = self.state;
+        let passed = revisions(0, compacted.min(swept.main));
+        let first = self.overlay.gaps.of(Space::Log).next()?;
+        let span = first.span.intersection(&passed);
+        if span.is_empty() { None } else { Some(span) }
     }
 
     /// Takes the answer about the `changes` of some `keys`. It may cover only the beginning of
@@ -89,8 +99,9 @@ impl<K: Kv> Store<K> {
 
         // A compaction, or a change of the holds, may have come since the question.
         let from = self.kept_from()?.max(self.repair.fill.as_ref().map_or(0, |fill| fill.from));
-        // The earlier history may keep a hole. It must not be copied from here, and must not be
-        // filled later: the pointers into it are chosen now.
+        // The history before `from` may keep a hole, so the store records that it has none there.
+        // That history must not be copied from here, and must not be filled later: the pointers
+        // into it are chosen now.
         self.record_base(&Span::ALL, from)?;
         for (change, previous) in answer.changes {
             if change.position.main >= from && answered.contains(&change.key) {
@@ -98,16 +109,8 @@ impl<K: Kv> Store<K> {
             }
         }
 
-        let Some(fill) = &mut self.repair.fill else { return Ok(true) };
-        // The peer may hold only the beginning of the span of keys. The rest becomes a span of its
-        // own.
-        let rest = before(keys.clone(), &answered, Direction::Backward);
-        fill.keys.splice(..1, [answered, rest].into_iter().filter(|span| !span.is_empty()));
-        fill.next = changes.end.clone().unwrap_or_default();
-        // These keys are done, and the next span of keys begins at the start of the gap.
-        if changes.end == fill.changes.end {
-            fill.keys.remove(0);
-            fill.next = fill.changes.start.clone();
+        if let Some(fill) = &mut self.repair.fill {
+            advance_fill(fill, &changes, keys, answered);
         }
         Ok(true)
     }
@@ -130,6 +133,7 @@ impl<K: Kv> Store<K> {
             let in_past = self.logged_change(position.key())?.is_none_or(|logged| logged.version.is_none());
             pointer = Some(VersionPointer { position, in_past });
         }
+        // A milestone is a copy of the pointer that can be found by the key.
         if let Some(pointer) = pointer
             && version.as_ref().is_none_or(Version::leaves_milestone)
         {
@@ -151,5 +155,20 @@ impl<K: Kv> Store<K> {
     fn logged_change(&self, log_key: Bytes) -> Result<Option<LoggedChange>, StoreError> {
         let Some(head) = self.overlay.get_head(Space::Log, &log_key)? else { return Ok(None) };
         LoggedChange::decode_head((log_key, head)).map(Some).map_err(damaged(Space::Log))
+    }
+}
+
+/// Moves a fill past an answer that has covered these `changes` of the `answered` keys. Those are
+/// the beginning of the `asked` keys, the fill's first span.
+fn advance_fill(fill: &mut Fill, changes: &Span, asked: &Span, answered: Span) {
+    // The peer may hold only the beginning of the span of keys. The keys after it become a span of
+    // their own.
+    let unanswered = before(asked.clone(), &answered, Direction::Backward);
+    fill.keys.splice(..1, [answered, unanswered].into_iter().filter(|span| !span.is_empty()));
+    fill.next = changes.end.clone().unwrap_or_default();
+    // At the end of the gap these keys are done, and the next span of keys begins at its start.
+    if changes.end == fill.changes.end {
+        fill.keys.remove(0);
+        fill.next = fill.changes.start.clone();
     }
 }

@@ -16,6 +16,11 @@
 //! a record (`deletions.rs`). The changes between the copy and the loss are in the `Log` of the
 //! original that was set aside then, which no compaction reaches. They replace what the copy has.
 //! If one of them cannot be read, its key stays lost.
+//!
+//! For example, the copy is of revision 100, a block was cut out at revision 150, and the store is
+//! at 200. The copy gives each key as of 100, and the original gives its changes from 101 to 150.
+//! Together they give the key's `Fate` at the time of the loss. The key is restored in that
+//! version, unless it was deleted between 151 and 200.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -124,6 +129,7 @@ impl<K: Kv> Store<K> {
             let keys = store.take_supplied_keys(supply, numbers)?;
             Ok(Supplied { restored: values + keys.restored, ..keys })
         });
+        // The postponed values and gaps are tried again.
         self.retry_repairs(true);
         supplied
     }
@@ -151,7 +157,8 @@ impl<K: Kv> Store<K> {
         for span in &supply.spans {
             let gaps = self.overlay.gaps.of(Space::Current).map(|gap| gap.span.intersection(span));
             for gap in gaps.filter(|gap| !gap.is_empty()) {
-                if self.overlay.tombstones.first_overlapping(&gap, 0).is_some() {
+                let has_range_tombstone = self.overlay.tombstones.first_overlapping(&gap, 0).is_some();
+                if has_range_tombstone {
                     return Ok(Supplied { restored: 0, obstacle: Some(SupplyObstacle::Busy) });
                 }
                 let loss = self.trace_loss(gap)?;
@@ -164,15 +171,17 @@ impl<K: Kv> Store<K> {
         for (age, mut losses) in by_original {
             // Without a usable original, the store's own history has to show these changes.
             let original = self.original(age).unwrap_or_else(|| self.view());
-            let count = losses.len();
+            let all_losses = losses.len();
             losses.retain(|loss| original.has_events_after(supply.revision, &loss.span));
-            let spans = Vec::from_iter(losses.iter().map(|loss| loss.span.clone()));
-            let later = original.fates_after(supply.revision, &spans)?;
-            if later.is_none() || losses.len() < count {
+            if losses.len() < all_losses {
                 obstacle = Some(SupplyObstacle::UnknownChanges);
             }
+            let spans = Vec::from_iter(losses.iter().map(|loss| loss.span.clone()));
+            let Some(later) = original.fates_after(supply.revision, &spans)? else {
+                obstacle = Some(SupplyObstacle::UnknownChanges);
+                continue;
+            };
 
-            let Some(later) = later else { continue };
             let mut fates = self.fates_in_copy(supply, &spans, numbers)?;
             // What has happened since the copy replaces what the copy has.
             fates.extend(later);
@@ -187,11 +196,15 @@ impl<K: Kv> Store<K> {
     /// past those that had the gap already, and gathers the deletions that they have recorded.
     fn trace_loss(&self, span: Span) -> Result<Loss, StoreError> {
         let mut loss = Loss { deletions: self.deletions_within(&span)?, span, age: 0 };
-        while let Some(original) = self.original(loss.age)
-            && self.original(loss.age + 1).is_some()
-            && self.has_lost_nothing_since(&original, &loss)
-            && add_deletions(&original.snapshot.inner, &loss.span, &mut loss.deletions).is_ok()
-        {
+        while let Some(original) = self.original(loss.age) {
+            let has_older_original = self.original(loss.age + 1).is_some();
+            if !has_older_original || !self.has_lost_nothing_since(&original, &loss) {
+                break;
+            }
+            let added = add_deletions(&original.snapshot.inner, &loss.span, &mut loss.deletions);
+            if added.is_err() {
+                break;
+            }
             loss.age += 1;
         }
         Ok(loss)
@@ -227,9 +240,9 @@ impl<K: Kv> Store<K> {
         }
 
         let fate = |version: Version| {
+            let is_unconfirmed = (version.position.sub & UNKNOWN_SUB_REVISION) != 0;
             // The next put would point to a change at this position, which `Log` does not have.
-            let is_misplaced =
-                version.position.sub >= UNKNOWN_SUB_REVISION && !self.state.is_swept(version.position);
+            let is_misplaced = is_unconfirmed && !self.state.is_swept(version.position);
             if is_misplaced { Fate::Unknown } else { Fate::Has(version) }
         };
         Ok(versions.into_iter().map(|(key, version)| (key, fate(version))).collect())
@@ -290,6 +303,7 @@ impl<K: Kv> Store<K> {
                         });
                     }
                 }
+                // It stays lost only if the store has no newest version of it.
                 Fate::Unknown if self.overlay.newest(key, false)?.is_none() => {
                     unknown.push(Span::of_key(key))
                 }
@@ -312,6 +326,7 @@ impl<K: Kv> Store<K> {
             if !known.is_empty() {
                 self.close_keys(&known);
             }
+            // Seen backward, the part before the key is the rest of the gap after it.
             gap = before(gap, key, Direction::Backward);
         }
         if !gap.is_empty() {

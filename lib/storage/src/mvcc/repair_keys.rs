@@ -7,7 +7,8 @@
 //! of keys that this store holds.
 //!
 //! A *range tombstone* is a large deletion whose keys stay in `Current` until it is *expanded* into
-//! single deletions (`range_tombstones.rs`). So the keys that it hides have to be restored too.
+//! single deletions (`range_tombstones.rs`). So the keys that it hides have to be restored too,
+//! unless its revision is compacted: a peer then cannot read the time before the deletion.
 
 use bytes::Bytes;
 
@@ -31,11 +32,13 @@ impl<K: Kv> Store<K> {
             return Ok(false);
         }
 
-        let found = match self.next_for_originals(held) {
-            Some(asked) => self.keys_of_originals(asked.clone())?.map(|keys| (asked, keys)),
-            None => None,
+        let Some(asked) = self.next_for_originals(held) else {
+            self.repair.has_read_originals = true;
+            return Ok(false);
         };
-        let Some((asked, OriginalKeys { span, versions, is_complete })) = found else {
+        let Some(OriginalKeys { span, versions, is_complete }) = self.keys_of_originals(asked.clone())?
+        else {
+            // The newest original cannot be opened.
             self.repair.has_read_originals = true;
             return Ok(false);
         };
@@ -44,7 +47,7 @@ impl<K: Kv> Store<K> {
 
         self.restore_keys(&span, versions)?;
         if is_complete {
-            self.forget_unrestored(&span)?;
+            self.complete_compacted_deletions(&span)?;
             self.close_keys(&span);
         }
         self.repair.has_read_originals = span.end.is_none();
@@ -71,16 +74,20 @@ impl<K: Kv> Store<K> {
             self.close_keys(&foreign);
             // If the gap has changed, that was this step's work. It stays as it is if it would have
             // to be divided while there are too many gaps.
-            if !self.overlay.gaps.iter().any(|left| *left == gap) {
+            let is_unchanged = self.overlay.gaps.iter().any(|other| *other == gap);
+            if !is_unchanged {
                 return Ok(true);
             }
         }
 
         let own = held.iter().find(|span| span.overlaps(&gap.span)).expect("a foreign gap is closed");
-        let position = |(key, head): (Bytes, Head)| Ok((key, Version::decode_position(&head.bytes)?));
-        let (span, known) = self.known(Space::Current, gap.span.intersection(own), position)?;
+        // The question is about the beginning of the gap, `span`. `known` has the fingerprints of
+        // the versions that this store still has there.
+        let key_and_position = |(key, head): (Bytes, Head)| Ok((key, Version::decode_position(&head.bytes)?));
+        let (span, known) = self.known(Space::Current, gap.span.intersection(own), key_and_position)?;
 
         let State { revision, compacted, .. } = self.state;
+        // Each part is a revision, and the keys that the peer reads at it.
         let mut parts = vec![(revision, span.clone())];
         // A version that a range tombstone hides belongs in `Current` too. The peer finds it at the
         // revision before the deletion, unless that deletion is compacted.
@@ -98,7 +105,7 @@ impl<K: Kv> Store<K> {
     pub(super) fn take_keys(&mut self, span: Span, answer: Answer) -> Result<bool, StoreError> {
         let Some(span) = answer.covered(&span) else { return Ok(false) };
         self.restore_keys(&span, answer.changes.into_iter().map(|(change, _)| change))?;
-        self.forget_unrestored(&span)?;
+        self.complete_compacted_deletions(&span)?;
         self.close_keys(&span);
         Ok(true)
     }
@@ -137,10 +144,10 @@ impl<K: Kv> Store<K> {
         Ok(self.overlay.get_head(Space::Log, &LoggedChange::expanded_log_key(at, key))?.is_some())
     }
 
-    /// Deals with the keys of a repaired span that a compacted range tombstone hides, which are not
-    /// restored. No expansion will detach them from their leases, so this does. The log will lack
-    /// their deletions, so this records a gap there.
-    fn forget_unrestored(&mut self, span: &Span) -> Result<(), StoreError> {
+    /// Completes the deletions that compacted range tombstones have made in a repaired span. The
+    /// keys that they hide are not restored, so no expansion will detach them from their leases, or
+    /// log their deletions. This detaches them, and records a gap in the log.
+    fn complete_compacted_deletions(&mut self, span: &Span) -> Result<(), StoreError> {
         // The revision of each such tombstone, and its keys within the span.
         let mut deletions = Vec::new();
         for tombstone in self.overlay.tombstones.iter() {
@@ -152,6 +159,17 @@ impl<K: Kv> Store<K> {
             return Ok(());
         }
 
+        self.detach_absent_keys(span)?;
+        for (at, unknown) in deletions {
+            self.overlay.gaps.add(Space::Log, revisions(at, at + 1), 0);
+            // A read of the time before the deletion would take these keys for absent.
+            self.record_base(&unknown, self.state.compacted)?;
+        }
+        Ok(())
+    }
+
+    /// Removes the attachments to leases of those keys in a span that `Current` does not have.
+    fn detach_absent_keys(&mut self, span: &Span) -> Result<(), StoreError> {
         let mut unused = Vec::new();
         for entry in self.overlay.scan(Space::LeaseKey, Span::ALL, Direction::Forward) {
             let (attachment, _) = entry?;
@@ -163,12 +181,6 @@ impl<K: Kv> Store<K> {
         for attachment in unused {
             self.overlay.remove(Space::LeaseKey, attachment);
         }
-
-        for (at, unknown) in deletions {
-            self.overlay.gaps.add(Space::Log, revisions(at, at + 1), 0);
-            // A read of the time before the deletion would take these keys for absent.
-            self.record_base(&unknown, self.state.compacted)?;
-        }
         Ok(())
     }
 
@@ -176,11 +188,13 @@ impl<K: Kv> Store<K> {
     /// `key_counts.rs` that has no gap left.
     pub(super) fn close_keys(&mut self, span: &Span) {
         self.overlay.gaps.close(Space::Current, span);
-        // The count must fail in a block that still has a gap, so that the block keeps its number.
+        // A repair's reads ignore gaps, but this count must not: it has to fail in a block that
+        // still has a gap, so that the block keeps its number of keys.
         let ignored = std::mem::replace(&mut self.overlay.ignored, Ignored::None);
         self.counts.recount(&mut self.overlay, span);
         self.overlay.ignored = ignored;
-        // The attachments and the history may have waited for these keys.
+        // The postponed gaps of attachments and of history may have waited for these keys, so they
+        // are due again.
         self.repair.postponed.retain(|gap| gap.space == Space::Current);
         self.walk_again_for_orphans();
     }
@@ -224,6 +238,7 @@ fn first_foreign(span: &Span, held: &[Span]) -> Option<Span> {
         if !head.is_empty() {
             return Some(head);
         }
+        // A backward scan passes the part that lies after `own`.
         rest = before(rest, own, Direction::Backward);
     }
     Some(rest).filter(|rest| !rest.is_empty())

@@ -7,6 +7,10 @@
 //! which are a revision with a sub-revision. An answer may cover only the beginning of what was
 //! asked, and says where it ends. The asker's own *originals*, its preserved stores, answer with
 //! the same code.
+//!
+//! An answer is read from three spaces of the store. `Current` has the newest version of each key,
+//! and `Log` has the changes in the order of their positions. A superseded version is in `Log` or
+//! in `Past`, under its position.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -198,6 +202,11 @@ impl Answer {
         part_before(keys, self.keys_end.clone())
     }
 
+    /// The reply to a question about `span`, which is `Lacking` if the answer covers none of it.
+    fn into_reply(self, span: &Span) -> RepairAnswer {
+        if self.covered(span).is_some() { RepairAnswer::Found(self.encode()) } else { RepairAnswer::Lacking }
+    }
+
     fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         // An optional end is encoded as a span without a start.
@@ -241,41 +250,64 @@ impl<S: Reader> View<S> {
     #[doc(hidden)]
     pub fn answer_repair(&self, question: &Bytes, held: &[Span]) -> RepairAnswer {
         let Ok(question) = Question::decode(question) else { return RepairAnswer::Lacking };
-        let revision = self.state.revision;
-        let answer = match question {
-            Question::Versions(wanted) => {
-                let answer = self.find_versions(&wanted);
-                if answer.is_none() && wanted.iter().any(|wanted| wanted.position.main > revision) {
-                    return RepairAnswer::Later;
-                }
-                answer
-            }
-            Question::Keys { span, parts, known } => {
-                if parts.iter().any(|(at, _)| *at > revision) {
-                    return RepairAnswer::Later;
-                }
-                let Some(own) = held_beginning(&span, held) else { return RepairAnswer::Lacking };
-                let answer = self.find_keys(own, &parts, &known.into_iter().collect());
-                answer.covered(&span).is_some().then_some(answer)
-            }
+        match question {
+            Question::Versions(wanted) => self.answer_about_versions(&wanted),
+            Question::Keys { span, parts, known } => self.answer_about_keys(&span, &parts, known, held),
             Question::Changes { changes, keys, compacted, known } => {
-                let from = revision_of(&changes.start);
-                // The first revision whose changes are not all in `Log` yet: that of a large
-                // deletion which is still being written out, or else the next revision.
-                let complete = self.tombstones.first_overlapping(&keys, from).unwrap_or(revision + 1);
-                if changes.end.as_ref().is_none_or(|end| *end > Position { main: complete, sub: 0 }.key()) {
-                    return RepairAnswer::Later;
-                }
-                let Some(own) = held_beginning(&keys, held) else { return RepairAnswer::Lacking };
-                let has_history = self.oldest_revision(&own).is_ok_and(|oldest| oldest <= compacted);
-                if !has_history {
-                    return RepairAnswer::Lacking;
-                }
-                let answer = self.find_changes(changes.clone(), own, &known.into_iter().collect());
-                answer.covered(&changes).is_some().then_some(answer)
+                self.answer_about_changes(&changes, &keys, compacted, known, held)
             }
-        };
-        answer.map_or(RepairAnswer::Lacking, |answer| RepairAnswer::Found(answer.encode()))
+        }
+    }
+
+    fn answer_about_versions(&self, wanted: &[Wanted]) -> RepairAnswer {
+        let is_in_future = |wanted: &Wanted| wanted.position.main > self.state.revision;
+        match self.find_versions(wanted) {
+            Some(answer) => RepairAnswer::Found(answer.encode()),
+            None if wanted.iter().any(is_in_future) => RepairAnswer::Later,
+            None => RepairAnswer::Lacking,
+        }
+    }
+
+    fn answer_about_keys(
+        &self,
+        span: &Span,
+        parts: &[(Revision, Span)],
+        known: Vec<u64>,
+        held: &[Span],
+    ) -> RepairAnswer {
+        if parts.iter().any(|(at, _)| *at > self.state.revision) {
+            return RepairAnswer::Later;
+        }
+        let Some(own) = held_beginning(span, held) else { return RepairAnswer::Lacking };
+        self.find_keys(own, parts, &known.into_iter().collect()).into_reply(span)
+    }
+
+    fn answer_about_changes(
+        &self,
+        changes: &Span,
+        keys: &Span,
+        compacted: Revision,
+        known: Vec<u64>,
+        held: &[Span],
+    ) -> RepairAnswer {
+        let incomplete_from = Position { main: self.first_incomplete_revision(changes, keys), sub: 0 };
+        if changes.end.as_ref().is_none_or(|end| *end > incomplete_from.key()) {
+            return RepairAnswer::Later;
+        }
+        let Some(own) = held_beginning(keys, held) else { return RepairAnswer::Lacking };
+        let has_history = self.oldest_revision(&own).is_ok_and(|oldest| oldest <= compacted);
+        if !has_history {
+            return RepairAnswer::Lacking;
+        }
+        self.find_changes(changes.clone(), own, &known.into_iter().collect()).into_reply(changes)
+    }
+
+    /// The first revision, from the start of `changes` on, whose changes of `keys` are not all in
+    /// `Log` yet. It is that of a large deletion which is still being written out, or else the
+    /// store's next revision.
+    fn first_incomplete_revision(&self, changes: &Span, keys: &Span) -> Revision {
+        let from = revision_of(&changes.start);
+        self.tombstones.first_overlapping(keys, from).unwrap_or(self.state.revision + 1)
     }
 
     /// As [`View::answer_repair`], for an original of the store that asks, which will never have
@@ -285,10 +317,8 @@ impl<S: Reader> View<S> {
             Question::Versions(wanted) => self.find_versions(wanted),
             Question::Keys { .. } => None,
             Question::Changes { changes, keys, compacted, known } => {
-                let from = revision_of(&changes.start);
-                let complete =
-                    self.tombstones.first_overlapping(keys, from).unwrap_or(self.state.revision + 1);
-                let within = changes.intersection(&revisions(0, complete));
+                let complete = revisions(0, self.first_incomplete_revision(changes, keys));
+                let within = changes.intersection(&complete);
                 if within.is_empty() || self.oldest_revision(keys).ok()? > *compacted {
                     return None;
                 }
@@ -323,6 +353,7 @@ impl<S: Reader> View<S> {
     /// A version from any entry that has it and can be read. `key` may be empty.
     fn version_by_position(&self, key: &[u8], position: Position) -> Option<Version> {
         let reader = &self.snapshot;
+        // It is looked for in `Past`, then in `Log`, and last in `Current`.
         let superseded = |in_past| superseded_version(reader, VersionPointer { position, in_past }).ok();
         if let Some(version) = superseded(true).or_else(|| superseded(false)) {
             return Some(version);
@@ -343,7 +374,8 @@ impl<S: Reader> View<S> {
             let read = self.read_retained(std::slice::from_ref(&part), *revision, |_| {
                 self.read_keys(&part, *revision, known, &mut found, &mut next)
             });
-            if !part.is_empty() && read != Ok(true) {
+            let has_read_all = read == Ok(true);
+            if !part.is_empty() && !has_read_all {
                 span.end = Some(next);
             }
         }

@@ -8,6 +8,10 @@
 //! The engine's space `Current` has the newest versions, and `Log` the changes, each with a pointer
 //! to the previous version of its key. That version is in `Log` or in `Past`. `Milestone` has
 //! copies of some pointers.
+//!
+//! Each kind of work has its own position. The *round* over the damaged values has `last_value`. A
+//! gap in `Log` has a `Fill`, and the gaps in `Past` and `Milestone` share a `Walk`. The fields
+//! named `next…` are the keys at which such passes go on.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +23,8 @@ use crate::kv::{Space, Span};
 /// The progress of the repair. A restart loses it, and the repair begins again.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Repair {
-    /// The spans of keys that the store held at the last step.
+    /// The spans of keys that the store held at the last step. They have nothing to do with holds
+    /// on the sweep.
     pub held: Vec<Span>,
     /// The open question. No other step is taken until it is answered or postponed.
     pub asked: Option<Question>,
@@ -129,6 +134,7 @@ impl Repair {
     /// Goes on after a value that was tried in vain, unless that could skip one that is new.
     pub fn pass_value(&mut self, value: Option<(Space, Bytes)>) {
         if !self.has_new_values {
+            // The round never goes back. `None` is its start, and sorts before every value.
             self.last_value = self.last_value.take().max(value);
         }
     }

@@ -5,9 +5,15 @@
 //! revision and sub-revision. A peer is asked for the version at that position, and its value is
 //! written behind the head again.
 //!
+//! The engine's space `Current` has the newest versions, `Log` the changes, and `Past` the
+//! superseded versions that `Log` does not have. Each change has a *pointer* to the previous
+//! version of its key. The *walk* (`repair_walk.rs`) follows these pointers, and asks for the
+//! versions that are missing. Its answers are taken here too.
+//!
 //! A compacted version is a special case. The sweep finds it only through the pointer in the change
 //! that superseded it. If that change was lost, the version stays for ever, and no peer has it any
-//! more. It is then removed, instead of repaired.
+//! more. It is then removed, instead of repaired. If its read error may pass, a *search* of `Log`
+//! first makes sure that no pointer leads to it.
 
 use std::ops::Bound;
 
@@ -49,6 +55,7 @@ impl<K: Kv> Store<K> {
         }
 
         let Some((last, _)) = entries.last() else {
+            // The search has reached the end of `Log`.
             for (space, key) in search.unused {
                 self.give_up_compacted(space, key);
             }
@@ -69,27 +76,27 @@ impl<K: Kv> Store<K> {
         Ok(true)
     }
 
-    /// Removes the compacted versions among the values that nobody has supplied. The sweep never
-    /// removes a version whose pointer was lost, and nobody else has kept it. The walk for the gap
-    /// that this leaves (`repair_walk.rs`) finds out whether a pointer still leads there. If the
-    /// version's error may pass, it could still be read later, so a search has to rule out such a
-    /// pointer first.
+    /// Removes the compacted versions among the values that nobody has supplied, or begins a search
+    /// for those whose error may pass. A removal leaves a gap, and the walk for that gap finds out
+    /// whether a pointer still leads there.
     fn review_unanswered(&mut self) -> Result<(), StoreError> {
-        // The sweep is done with the revisions below this one.
-        let passed = self.state.compacted.min(self.state.swept.main);
-        let mut search = PointerSearch { next: revisions(passed, passed).start, ..PointerSearch::default() };
+        let swept_below = self.state.compacted.min(self.state.swept.main);
+        // The search begins at the first key of that revision in `Log`.
+        let next = revisions(swept_below, swept_below).start;
+        let mut search = PointerSearch { next, ..PointerSearch::default() };
 
         for (space, key) in std::mem::take(&mut self.repair.unanswered) {
-            if space == Space::Current || revision_of(&key) >= passed {
+            if space == Space::Current || revision_of(&key) >= swept_below {
                 continue;
             }
             match self.overlay.engine.get(space, &key) {
                 Err(error) if error.may_pass() => {
-                    if !self.is_newest_version(space, &key)? {
+                    if !self.may_be_newest_version(space, &key)? {
                         search.unused.insert((space, key));
                     }
                 }
                 Err(_) => self.give_up_compacted(space, key),
+                // The read succeeds, so the value leaves the list of damaged ones.
                 Ok(_) => self.values.remove(space, key),
             }
         }
@@ -100,7 +107,7 @@ impl<K: Kv> Store<K> {
     }
 
     /// Whether a damaged entry may be the change that has written the newest version of its key.
-    fn is_newest_version(&self, space: Space, key: &Bytes) -> Result<bool, StoreError> {
+    fn may_be_newest_version(&self, space: Space, key: &Bytes) -> Result<bool, StoreError> {
         let Some(DamagedEntry { user_key, version, .. }) = self.head_of_damaged(space, key)? else {
             return Ok(true);
         };
@@ -152,7 +159,8 @@ impl<K: Kv> Store<K> {
         }
 
         self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
-        // The walk asks the same kind of question. This marks the open one as not its own.
+        // The walk asks the same kind of question, and sets `after_step` to show that the open one
+        // is its own. This one is not.
         if let Some(walk) = &mut self.repair.walk {
             walk.after_step = None;
         }
@@ -230,25 +238,31 @@ impl<K: Kv> Store<K> {
     /// asked, as the whole entry to which a pointer leads in vain.
     fn restore_version(&mut self, wanted: &Wanted, version: &Version) -> Result<(), StoreError> {
         self.restore_value(&wanted.key, version)?;
-        let at = version.position.key();
-        let is_walked = self.repair.walk.as_ref().is_some_and(|walk| walk.after_step.is_some());
-        if is_walked && self.overlay.get_head(wanted.space, &at)?.is_none() {
-            // A change that only a pointer leads to needs no pointer of its own.
-            let put = LoggedChange::encode_put(
-                &mut self.overlay.arena,
-                Some(COMPACTED_VERSION),
-                &wanted.key,
-                version,
-            );
-            // An entry of `Past` is encoded like one of `Current`.
-            let (_, entry) = if wanted.space == Space::Log { put.logged } else { put.current };
-            self.overlay.put(wanted.space, at, entry);
-            self.restored += 1;
-        } else if !is_walked && self.values.entries.contains(&wanted.entry()) {
+        let is_for_walk = self.repair.walk.as_ref().is_some_and(|walk| walk.after_step.is_some());
+        if is_for_walk {
+            return self.restore_missing_entry(wanted, version);
+        }
+        if self.values.entries.contains(&wanted.entry()) {
             // The value is still listed: its entry is gone by now, or the answer does not fit. In
             // neither case must it be asked for again at once.
             self.repair.pass_value(Some(wanted.entry()));
         }
+        Ok(())
+    }
+
+    /// Writes the whole entry of a version in `Log` or `Past`, unless it is there.
+    fn restore_missing_entry(&mut self, wanted: &Wanted, version: &Version) -> Result<(), StoreError> {
+        let at = version.position.key();
+        if self.overlay.get_head(wanted.space, &at)?.is_some() {
+            return Ok(());
+        }
+        // A change that only a pointer leads to needs no pointer of its own, so it gets a stand-in.
+        let put =
+            LoggedChange::encode_put(&mut self.overlay.arena, Some(COMPACTED_VERSION), &wanted.key, version);
+        // An entry of `Past` is encoded like one of `Current`.
+        let (_, entry) = if wanted.space == Space::Log { put.logged } else { put.current };
+        self.overlay.put(wanted.space, at, entry);
+        self.restored += 1;
         Ok(())
     }
 }

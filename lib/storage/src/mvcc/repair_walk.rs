@@ -1,9 +1,14 @@
 //! Closes the gaps of `Past` and `Milestone` with a walk over `Log` (`repair.rs`).
 //!
-//! Each change in `Log` has a pointer to the previous version of its key, which is in `Log` or in
-//! `Past`. A gap of `Past` says that some pointers may lead to nothing, and the walk asks the peers
-//! for those versions. A milestone is a copy of a pointer, so the walk writes lost ones again by
-//! itself.
+//! These three are spaces of the engine, and a *gap* is a span of one in which entries may be
+//! missing. Each change in `Log` has a pointer to the previous version of its key, which is in
+//! `Log` or in `Past`. A gap of `Past` says that some pointers may lead to nothing, and the walk
+//! asks the peers for those versions. A milestone is a copy of a pointer, so the walk writes lost
+//! ones again by itself.
+//!
+//! The walk goes in steps, and a `Walk` keeps its place between them. It makes the history whole
+//! from the revision `walk.from` on. The keys of `Log` and `Past` are *positions*: a revision
+//! (`main`), and the number of a change within it.
 //!
 //! The walk follows the pointer of every change that is not compacted, or that a hold keeps. At its
 //! end it removes the *orphans* of `Log`: compacted versions that the sweep has left, because the
@@ -25,68 +30,92 @@ use super::{
 };
 use crate::kv::{Direction, Kv, Reader as _, Space, Span, successor};
 
+/// What one step of the walk has found.
+struct WalkStep {
+    /// The missing versions, for which the peers must be asked.
+    wanted: Vec<Wanted>,
+    /// The key of `Log` after this step; `None` if the walk has reached the end.
+    next: Option<Bytes>,
+}
+
 impl<K: Kv> Store<K> {
     /// Restores the milestones of the next changes, and asks for the missing versions to which they
     /// point. `held` has the spans of this store's keys. Returns whether any gap was due.
     pub(super) fn walk_history(&mut self, held: &[Span]) -> Result<bool, StoreError> {
         let compacted = self.state.compacted;
         let gaps = self.overlay.gaps.iter().filter(|gap| matches!(gap.space, Space::Past | Space::Milestone));
+        // A gap that records that lost keys were given up cannot be closed before the history is
+        // compacted up to its `until`. For all other gaps that is 0.
         let gaps = Vec::from_iter(gaps.filter(|gap| gap.until <= compacted).cloned());
         if !gaps.iter().any(|gap| self.repair.is_due(gap)) {
             return Ok(false);
         }
 
-        let is_complete = self.overlay.gaps.of(Space::Log).next().is_none();
-        let begun = Walk { gaps: gaps.clone(), is_complete, ..Walk::default() };
-        let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(begun);
+        // A walk that is under way goes on only if it is for exactly these gaps.
+        let is_log_whole = self.overlay.gaps.of(Space::Log).next().is_none();
+        let new_walk = Walk { gaps: gaps.clone(), is_complete: is_log_whole, ..Walk::default() };
+        let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(new_walk);
         // Lost keys were given up before the `until` of a gap, so earlier history is not restored.
         let from = gaps.iter().map(|gap| gap.until).fold(self.kept_from()?, Revision::max);
         walk.from = walk.from.max(from);
 
-        let rest = Span { start: walk.next.clone().max(revisions(walk.from, walk.from).start), end: None };
+        let WalkStep { wanted, next } = self.follow_next_pointers(&mut walk, held)?;
+        match next {
+            None if walk.is_complete => self.end_walk(walk, held)?,
+            // The walk has missed some pointers or versions, so the gaps stay.
+            None => self.repair.postponed.extend(gaps),
+            Some(next) if wanted.is_empty() => {
+                walk.next = next;
+                walk.after_step = None;
+                self.repair.asked = None;
+                self.repair.walk = Some(walk);
+            }
+            // `walk.next` stays, so after an answer the step is repeated, for what that has left
+            // out. The walk goes on at `after_step` if the question is postponed.
+            Some(next) => {
+                walk.after_step = Some(next);
+                self.repair.asked = Some(Question::Versions(wanted));
+                self.repair.walk = Some(walk);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Follows the pointers of the walk's next changes, without advancing the walk.
+    ///
+    /// If only compacted history needs some of the wanted versions, this sets `walk.whole_from` to
+    /// the first revision whose history is whole without those. If no peer has them, the repair can
+    /// give up the history before that revision.
+    fn follow_next_pointers(&mut self, walk: &mut Walk, held: &[Span]) -> Result<WalkStep, StoreError> {
+        let compacted = self.state.compacted;
+        let first_key_of_from = revisions(walk.from, walk.from).start;
+        let rest = Span { start: walk.next.clone().max(first_key_of_from), end: None };
         let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
         let mut wanted = Vec::new();
-        // The key of `Log` after this step; `None` if the walk has reached the end.
         let mut next = None;
         walk.whole_from = None;
         for entry in entries.collect::<Result<Vec<_>, _>>()? {
             let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
             next = Some(successor(&change.log_key));
-            if held.iter().any(|span| span.contains(&change.key))
-                && let Some(version) = self.follow_pointer(&change, walk.from)?
-            {
-                // The first revision from which the history could do without this version. The
-                // oldest revision of a history needs no previous versions, except for those that it
-                // has written itself.
-                let whole_from = change.position.main.max(version.position.main + 1);
-                if whole_from <= compacted {
-                    walk.whole_from = walk.whole_from.max(Some(whole_from));
-                }
-                wanted.push(version);
+            if !held.iter().any(|span| span.contains(&change.key)) {
+                continue;
             }
+            let Some(version) = self.follow_pointer(&change, walk.from)? else { continue };
+
+            // The oldest revision of a history needs no previous versions, except for those that it
+            // has written itself. So if a change at revision 9 lacks a version from revision 5, the
+            // history is whole from 9 on. If that version is from 9 too, it is whole from 10 on.
+            let whole_from = change.position.main.max(version.position.main + 1);
+            if whole_from <= compacted {
+                // `None` is less than any `Some`.
+                walk.whole_from = walk.whole_from.max(Some(whole_from));
+            }
+            wanted.push(version);
             if wanted.len() == VERSIONS_MAX {
                 break;
             }
         }
-
-        match next {
-            None if walk.is_complete => self.end_walk(walk, held)?,
-            // The walk has missed some pointers or versions, so the gaps stay.
-            None => self.repair.postponed.extend(gaps),
-            Some(next) => {
-                if wanted.is_empty() {
-                    walk.next = next;
-                    walk.after_step = None;
-                    self.repair.asked = None;
-                } else {
-                    // After an answer the step is repeated, for what that has left out.
-                    walk.after_step = Some(next);
-                    self.repair.asked = Some(Question::Versions(wanted));
-                }
-                self.repair.walk = Some(walk);
-            }
-        }
-        Ok(true)
+        Ok(WalkStep { wanted, next })
     }
 
     /// Restores the milestone of a change. Returns its previous version if that is missing, and
@@ -98,20 +127,21 @@ impl<K: Kv> Store<K> {
     ) -> Result<Option<Wanted>, StoreError> {
         let Some(pointer) = change.previous else { return Ok(None) };
         let milestone = milestone_key(&change.key, change.position);
-        let at = pointer.position.key();
+        let version_key = pointer.position.key();
         if change.milestone && self.overlay.gaps.contains(Space::Milestone, &milestone) {
             self.overlay.put(Space::Milestone, milestone, pointer.encode_milestone());
         }
 
         let space = if pointer.in_past { Space::Past } else { Space::Log };
         // A change at `from` needs its previous version only if that is of the same revision.
-        let is_needed = change.position.main > from || revision_of(&at) == change.position.main;
+        let is_needed = change.position.main > from || revision_of(&version_key) == change.position.main;
         let is_missing = is_needed
+            // An import has this placeholder for the version before its compacted revision.
             && pointer != COMPACTED_VERSION
-            && self.overlay.gaps.contains(Space::Past, &at)
+            && self.overlay.gaps.contains(Space::Past, &version_key)
             // A change in a gap of `Log` is fetched with that gap, and so gets its own pointer.
-            && (pointer.in_past || !self.overlay.gaps.contains(Space::Log, &at))
-            && self.overlay.get_head(space, &at)?.is_none();
+            && (pointer.in_past || !self.overlay.gaps.contains(Space::Log, &version_key))
+            && self.overlay.get_head(space, &version_key)?.is_none();
         Ok(is_missing.then(|| Wanted { space, key: change.key.clone(), position: pointer.position }))
     }
 
@@ -121,15 +151,20 @@ impl<K: Kv> Store<K> {
         self.record_base(&Span::ALL, walk.from)?;
 
         // Orphans are judged by the versions at `walk.from`, which other gaps may hide. Those would
-        // also put off the new count of the store's size, which has to follow the removal.
+        // also put off the new count of the store's size, which has to follow the removal. So
+        // while there are such gaps, the orphans stay for a later walk.
         let is_other = |gap: &Gap| gap.space != Space::LeaseKey && !walk.gaps.contains(gap);
         self.repair.has_orphans = self.overlay.gaps.iter().any(is_other);
-        if !self.repair.has_orphans && self.remove_orphans(&mut walk, held)? {
-            self.repair.walk = Some(walk);
-        } else {
-            for gap in &walk.gaps {
-                self.overlay.gaps.close(gap.space, &gap.span);
+        if !self.repair.has_orphans {
+            let has_found_changes = self.remove_orphans(&mut walk, held)?;
+            if has_found_changes {
+                // The next step looks for further orphans.
+                self.repair.walk = Some(walk);
+                return Ok(());
             }
+        }
+        for gap in &walk.gaps {
+            self.overlay.gaps.close(gap.space, &gap.span);
         }
         Ok(())
     }

@@ -8,6 +8,10 @@
 //! A span that was copied to this store has no history below the *base* of its copy, the revision
 //! at which that began. If the store's own history is older than that, the span and its base are
 //! recorded in `Meta`. A repair records a base too, where it leaves a hole in the older history.
+//!
+//! For example, a store is compacted at revision 100, and has a hold at 60. The sweep then stops
+//! before 60. Clients can read from 100 on, and other members from 60 on, but a span with the base
+//! 80 only from 80 on.
 
 use bytes::Bytes;
 
@@ -49,8 +53,8 @@ impl<K: Kv> Store<K> {
     /// The oldest revision from which the store is to keep the history of all its keys. It is the
     /// compacted one, unless there is a hold.
     pub(super) fn kept_from(&self) -> Result<Revision, StoreError> {
-        let held = self.sweep_end().min(self.state.compacted);
-        Ok(bases(&self.overlay)?.into_iter().map(|(_, base)| base).fold(held, Revision::max))
+        let kept = self.sweep_end().min(self.state.compacted);
+        Ok(bases(&self.overlay)?.into_iter().map(|(_, base)| base).fold(kept, Revision::max))
     }
 
     /// The revision below which no key has a history, as far as that was recorded; otherwise 0.
@@ -64,9 +68,12 @@ impl<K: Kv> Store<K> {
     pub(super) fn sweep_end(&self) -> Revision {
         // A hold keeps nothing below this revision. One that is swept in part is of no use to
         // anybody, and neither is history that a repair has given up.
-        let usable = self.state.oldest().max(self.repair.given_up_below);
-        let hold = self.sweep_holds.values().min().map(|hold| usable.max(*hold));
-        hold.filter(|hold| *hold < self.state.compacted).unwrap_or(self.state.compacted + 1)
+        let oldest_usable = self.state.oldest().max(self.repair.given_up_below);
+        let hold = self.sweep_holds.values().min().map(|hold| oldest_usable.max(*hold));
+        match hold {
+            Some(hold) if hold < self.state.compacted => hold,
+            _ => self.state.compacted + 1,
+        }
     }
 
     /// Records that `span` has no history below `base`.

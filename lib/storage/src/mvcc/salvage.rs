@@ -9,7 +9,8 @@
 //! usable.
 //!
 //! The space `Current` has the newest version of each key. `Log` has the changes, each with a
-//! pointer to the previous version. A *gap* is a span in which entries may be missing.
+//! pointer to the previous version. A change's *position* is its revision, `main`, and its place
+//! within that. A *gap* is a span in which entries may be missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,16 +78,17 @@ impl<K: Kv> Store<K> {
             }
         }
 
-        let has_fitted = newest <= self.state.revision;
+        let was_revision_high_enough = newest <= self.state.revision;
         self.state.revision = self.state.revision.max(newest);
 
-        let mut words = Vec::new();
+        let mut descriptions = Vec::new();
         for (_, span) in lost.iter().filter(|(space, _)| *space == Space::Current) {
             let keys = Gap { space: Space::Current, span: span.clone(), until: 0 }.describe();
-            words.push(format!("some of {keys}; others there may be older, or back after their deletion"));
+            descriptions
+                .push(format!("some of {keys}; others there may be older, or back after their deletion"));
         }
         if lost.iter().any(|(space, _)| [Space::Lease, Space::LeaseKey, Space::Meta].contains(space)) {
-            words.push(LOST_STATE.to_owned());
+            descriptions.push(LOST_STATE.to_owned());
         }
 
         // A lease that keys name and that is gone is granted again.
@@ -96,7 +98,7 @@ impl<K: Kv> Store<K> {
             self.overlay.put(Space::Lease, lease_key(*id), lease.encode());
         }
         if !leases.is_empty() {
-            words.push(format!(
+            descriptions.push(format!(
                 "the time to live of {} leases, which is now {LOST_TTL_SECONDS} s",
                 leases.len()
             ));
@@ -108,7 +110,7 @@ impl<K: Kv> Store<K> {
             self.overlay.gaps.add(Space::Log, revisions(0, self.state.revision + 1), 0);
         }
         self.flush()?;
-        Ok((has_fitted, words))
+        Ok((was_revision_high_enough, descriptions))
     }
 }
 
@@ -132,8 +134,37 @@ impl<S: Reader> View<S> {
         state.revision = self.state.revision.max(compacted);
         state.swept = Position { main: compacted + 1, sub: 0 };
 
+        self.salvage_history(&mut target, compacted, &lost)?;
+        self.salvage_unchanged_keys(&mut target, compacted, &mut lost)?;
+
         let reader = &self.snapshot.inner;
-        // First the changes from the new compacted revision on are written, in their order.
+        let mut store = target.store;
+        for (space, span) in [(Space::Lease, Span::ALL), (Space::Meta, Span::prefix(meta_key(&[])))] {
+            for entry in reader.scan(space, span, Direction::Forward) {
+                let (key, value) = entry?;
+                store.overlay.put(space, key, value);
+            }
+        }
+        store.restart_count()?;
+
+        let mut descriptions = Vec::from_iter(lost.iter().map(|key| describe_value(Space::Current, key)));
+        descriptions
+            .extend(self.snapshot.gaps.of(Space::Current).map(|gap| format!("some of {}", gap.describe())));
+        if compacted > self.state.compacted {
+            descriptions.push(format!("the history before revision {compacted}"));
+        }
+        Ok((store, descriptions))
+    }
+
+    /// Writes the changes from the new `compacted` revision on, in their order, except for those of
+    /// the `lost` keys.
+    fn salvage_history<K: Kv>(
+        &self,
+        target: &mut Target<K>,
+        compacted: Revision,
+        lost: &BTreeSet<Bytes>,
+    ) -> Result<(), StoreError> {
+        let reader = &self.snapshot.inner;
         for change in self.changes_from(compacted) {
             let change = change?;
             if lost.contains(&change.key) {
@@ -151,8 +182,18 @@ impl<S: Reader> View<S> {
             let version = if change.deleted { None } else { Some(any_copy(reader, &change)?) };
             target.add(&change.key, change.position, version)?;
         }
+        Ok(())
+    }
 
-        // Then follow the keys that have not changed since before that revision.
+    /// Writes the keys that have not changed since before the new `compacted` revision. Those that
+    /// cannot be read are added to `lost`.
+    fn salvage_unchanged_keys<K: Kv>(
+        &self,
+        target: &mut Target<K>,
+        compacted: Revision,
+        lost: &mut BTreeSet<Bytes>,
+    ) -> Result<(), StoreError> {
+        let reader = &self.snapshot.inner;
         for entry in reader.scan_heads(Space::Current, Span::ALL, Direction::Forward) {
             let (key, head) = entry?;
             let position = Version::decode_position(&head.bytes).map_err(damaged(Space::Current))?;
@@ -169,26 +210,12 @@ impl<S: Reader> View<S> {
                 }
             }
         }
-
-        let mut store = target.store;
-        for (space, span) in [(Space::Lease, Span::ALL), (Space::Meta, Span::prefix(meta_key(&[])))] {
-            for entry in reader.scan(space, span, Direction::Forward) {
-                let (key, value) = entry?;
-                store.overlay.put(space, key, value);
-            }
-        }
-        store.restart_count()?;
-
-        let mut words = Vec::from_iter(lost.iter().map(|key| describe_value(Space::Current, key)));
-        words.extend(self.snapshot.gaps.of(Space::Current).map(|gap| format!("some of {}", gap.describe())));
-        if compacted > self.state.compacted {
-            words.push(format!("the history before revision {compacted}"));
-        }
-        Ok((store, words))
+        Ok(())
     }
 
     /// The revision from which the history is whole, and the keys whose newest change is lost.
     fn find_losses(&self) -> Result<(Revision, BTreeSet<Bytes>), StoreError> {
+        // `whole_from` begins at the end of the last gap in `Log`, and each loss may raise it.
         let ends = self.snapshot.gaps.of(Space::Log).filter_map(|gap| gap.span.end.as_ref());
         let mut whole_from = ends.map(|end| revision_of(end)).fold(self.state.compacted, Revision::max);
 
@@ -203,7 +230,8 @@ impl<S: Reader> View<S> {
                 if if_sound(superseded_version(reader, pointer))?.is_none() {
                     // Changes at the compacted revision need no previous versions, except for those
                     // of the same revision. In that case the history begins one later.
-                    whole_from = whole_from.max(main + Revision::from(pointer.position.main == main));
+                    let is_same_revision = pointer.position.main == main;
+                    whole_from = whole_from.max(if is_same_revision { main + 1 } else { main });
                 }
             } else if was_lost {
                 // The key was given up, and then created again.
@@ -226,7 +254,8 @@ impl<S: Reader> View<S> {
             }
         }
 
-        // Keys were given up and deleted until then, which their history does not show.
+        // A gap in `Milestone` can record that lost keys were given up (`concessions.rs`). They
+        // were deleted by its revision `until`, which their history does not show.
         let given_up = self.snapshot.gaps.of(Space::Milestone).map(|gap| gap.until.min(self.state.revision));
         Ok((given_up.fold(whole_from, Revision::max), lost))
     }

@@ -7,6 +7,10 @@
 //! keeps the view. The position in the transfer is a [`SnapshotCursor`] of a few bytes, which the
 //! receiver can send. A lost chunk is simply made again.
 //!
+//! A *space* is one of the engine's separate sets of keys. The entries are sent in the order of
+//! their spaces' numbers, and then of their keys, and spaces compare in that order. The *owner* is
+//! the code that uses the store.
+//!
 //! # Receiving
 //! An [`Installer`] writes the chunks beside the present content, which continues to serve. It
 //! knows the cursor of the next chunk, to resume after a broken connection. [`Store::install`] then
@@ -266,7 +270,9 @@ impl<T: Staging> Installer<T> {
         let mut batch = Batch::default();
         let mut last = self.cursor.after.clone();
         for ChunkEntry { space, key, value } in contents.entries {
-            if last.as_ref().is_some_and(|(before, at)| (*before, at) >= (space, &key)) {
+            let ascends =
+                last.as_ref().is_none_or(|(last_space, last_key)| (*last_space, last_key) < (space, &key));
+            if !ascends {
                 return Err(StoreError::Snapshot("entries are out of order".to_owned()));
             }
             last = Some((space, key.clone()));
@@ -350,7 +356,8 @@ impl<K: Kv> Store<K> {
         }
 
         self.flush()?;
-        self.overlay.begin(false);
+        let may_roll_back = false;
+        self.overlay.begin(may_roll_back);
         // The old entries are listed from the store's copy in memory, which meets no damage.
         let resident = self.resident_view().snapshot;
         for (space, span) in shared_parts() {
@@ -358,6 +365,7 @@ impl<K: Kv> Store<K> {
             let is_shared = |(key, _): &Entry| space != Space::Meta || !is_local(&key[1..]);
             let old: Vec<Entry> =
                 resident.scan(space, span.clone(), Direction::Forward).collect::<Result<_, _>>()?;
+            // Of these entries, a quota counts only the leases.
             let entry_bytes = if space == Space::Lease { LEASE_BYTES } else { 0 };
             for (key, _) in old.into_iter().filter(is_shared) {
                 self.overlay.remove(space, key);

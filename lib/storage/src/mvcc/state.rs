@@ -70,6 +70,9 @@ impl State {
     }
 
     /// The oldest revision of which the sweep has removed no change, but at most the compacted one.
+    ///
+    /// It is 7 if `swept` is (7, 0), and 8 if `swept` is (7, 3). The special position
+    /// (7, `u32::MAX`) says that the sweep has begun with revision 8 too, so then it is 9.
     pub fn oldest(&self) -> Revision {
         // The number of revisions from `swept.main` on that cannot count as whole.
         let swept_in_part = match self.swept.sub {

@@ -23,7 +23,8 @@
 //! (`overlay.rs`). A deletion of many keys writes only a *range tombstone*, which is later
 //! *expanded* into deletions of single keys. A damaged store may have *gaps*, the spans in which
 //! entries may be missing. Its [`Tolerance`] says whether an operation may go on without damaged
-//! data, and the operation's *concessions* record where it has done so (`concessions.rs`).
+//! data, and the operation's *concessions* record where it has done so (`concessions.rs`). The
+//! tolerances are ordered, each allowing more: `Strict`, `Lenient`, `LastCopy`, `Refusing`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -106,11 +107,11 @@ struct Persisting {
 pub(super) struct Before {
     applied_index: u64,
     /// `None` unless the operation may add a range tombstone.
-    marks: Option<Box<Marks>>,
+    counts_and_tombstones: Option<Box<CountsAndTombstones>>,
 }
 
 /// What a new range tombstone changes, and no rollback of the overlay restores.
-struct Marks {
+struct CountsAndTombstones {
     counts: KeyCounts,
     tombstones: RangeTombstones,
 }
@@ -248,22 +249,25 @@ impl<K: Kv> Store<K> {
         });
         match executed {
             Ok(mut applied) => {
-                let before = self.state.revision;
+                let previous = self.state.revision;
                 let found = applied.revision;
                 assert!(
-                    found == before || found == before + 1,
-                    "expected revision {before} or the next, found {found}"
+                    found == previous || found == previous + 1,
+                    "expected revision {previous} or the next, found {found}"
                 );
                 self.state.revision = applied.revision;
-                if let Some(error) = self.settle_concessions(found, &mut applied.events) {
+                let incomplete_answer = self.settle_concessions(found, &mut applied.events);
+                if let Some(error) = incomplete_answer {
                     applied.outcome = Err(error);
                 }
                 Ok(applied)
             }
+            // The engine has failed, or the operation has met damage.
             Err(error) if error.is_fatal() => {
                 let refusal = self.take_back(before, error)?;
                 Ok(Applied::without_change(Err(refusal), self.state.revision))
             }
+            // This is an ordinary refusal.
             Err(error) => {
                 self.overlay.rollback();
                 Ok(Applied::without_change(Err(error), self.state.revision))
@@ -289,16 +293,20 @@ impl<K: Kv> Store<K> {
         // a range tombstone, and is then refused. That expansion may stay only if it has read the
         // value, which a tolerance above `Strict` does not ensure.
         let is_compound = matches!(operation, Operation::Txn(_) | Operation::LeaseRevoke { .. });
-        self.overlay.begin(range.is_some() || is_compound || self.overlay.tolerance > Tolerance::Strict);
+        let needs_undo_log = range.is_some() || is_compound || self.overlay.tolerance > Tolerance::Strict;
+        self.overlay.begin(needs_undo_log);
 
         let is_large =
             |span: &Span| !span.is_empty() && self.counts.upper_bound(span) >= self.range_tombstone_keys_min;
-        let marks = if range.as_ref().is_some_and(is_large) {
-            Some(Box::new(Marks { counts: self.counts.clone(), tombstones: self.overlay.tombstones.clone() }))
+        let counts_and_tombstones = if range.as_ref().is_some_and(is_large) {
+            Some(Box::new(CountsAndTombstones {
+                counts: self.counts.clone(),
+                tombstones: self.overlay.tombstones.clone(),
+            }))
         } else {
             None
         };
-        Before { applied_index, marks }
+        Before { applied_index, counts_and_tombstones }
     }
 
     /// Takes back the operation that has failed with this fatal error. Returns the error as `Ok` if
@@ -306,9 +314,9 @@ impl<K: Kv> Store<K> {
     /// so that the operation can be applied again after a repair.
     pub(super) fn take_back(&mut self, before: Before, error: StoreError) -> Result<StoreError, StoreError> {
         self.overlay.rollback();
-        if let Some(marks) = before.marks {
-            self.counts = marks.counts;
-            self.overlay.tombstones = marks.tombstones;
+        if let Some(saved) = before.counts_and_tombstones {
+            self.counts = saved.counts;
+            self.overlay.tombstones = saved.tombstones;
         }
 
         if error.is_damage() && self.overlay.tolerance == Tolerance::Refusing {

@@ -140,7 +140,8 @@ impl VersionCache {
     /// Records a write to the engine: a version, or `None` for a removed key.
     pub fn update(&mut self, key: &[u8], version: Option<&Bytes>) {
         let hash = xxh3_64(key);
-        if version.is_some_and(|version| self.overwrite(hash, key, version)) {
+        let was_overwritten = version.is_some_and(|version| self.overwrite(hash, key, version));
+        if was_overwritten {
             return;
         }
 
@@ -173,11 +174,13 @@ impl VersionCache {
         self.bytes + self.rows * size_of::<Row>()
     }
 
+    /// The row for a hash, by its lowest bits. With 5 rows, three bits count. Their values 0 to 4
+    /// choose these rows, and 5, 6 and 7 choose the rows 1, 2 and 3.
     fn row_of(&self, hash: u64) -> usize {
-        let whole = self.rows.next_power_of_two();
-        let row = hash as usize & (whole - 1);
+        let rows_rounded_up = self.rows.next_power_of_two();
+        let row = hash as usize & (rows_rounded_up - 1);
         // A row that is not added yet is still a part of the one from which it will be split.
-        if row < self.rows { row } else { row - whole / 2 }
+        if row < self.rows { row } else { row - rows_rounded_up / 2 }
     }
 
     fn row(&self, row: usize) -> &Row {

@@ -40,7 +40,8 @@ pub fn exercise_scanner(input: &[u8]) {
     );
 
     damage(&mut segment, &mut input);
-    // If the next byte is odd, the scan is told that a later segment continues the log.
+    // If the next byte is odd, the scan is told that a later segment continues the log. The
+    // upper five bits of that byte say after how many records.
     let continues_at =
         input.next().filter(|byte| byte & 1 == 1).map(|byte| header.first.after(u64::from(byte) / 8));
     // The result does not matter, but decoding must not panic.
@@ -68,6 +69,7 @@ fn build(header: &SegmentHeader, input: &mut impl Iterator<Item = u8>) -> (Vec<u
         let index = written.len() as u32;
         let (kind, payload) = match operation {
             0..FIRST_MARK => {
+                // The content varies with the index, so that records can be told apart.
                 (FrameKind::Record, vec![operation.wrapping_mul(37) ^ index as u8; usize::from(operation)])
             }
             _ => (FrameKind::Mark, header.first.after(u64::from(index)).0.to_le_bytes().to_vec()),
@@ -89,7 +91,8 @@ fn build(header: &SegmentHeader, input: &mut impl Iterator<Item = u8>) -> (Vec<u
 }
 
 /// Damages the segment. Each four bytes are an operation: set a byte, fill a sector, copy some
-/// bytes, or truncate the file.
+/// bytes, or truncate the file. The first byte selects one of these, and the next two a place after
+/// the segment's header. The last is the value to write, or the length to copy.
 fn damage(segment: &mut Vec<u8>, input: &mut impl Iterator<Item = u8>) {
     for _ in 0..DAMAGES_MAX {
         let (Some(kind), Some(high), Some(low), Some(value)) =
@@ -112,6 +115,7 @@ fn damage(segment: &mut Vec<u8>, input: &mut impl Iterator<Item = u8>) {
             }
             2 => {
                 let length = usize::from(value).min(segment.len() - at);
+                // The copy lands on one of the first 64 multiples of 8 after the header.
                 let target = DATA_OFFSET + at % 64 * 8;
                 if target + length <= segment.len() {
                     segment.copy_within(at..at + length, target);

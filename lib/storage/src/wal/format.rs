@@ -1,5 +1,14 @@
 //! The binary format of a segment: its header and its frames.
 //!
+//! ```text
+//! segment  0 header · 4096 header again · 8192 frames, each at a multiple of 8
+//! header   magic (8) · version (4) · crc (4) · log id (16) · sequence (8) · first record (8) ·
+//!          segment size (8) · zeros (8)
+//! frame    length and kind (4) · index (4) · payload crc (4) · header crc (4) · payload · padding
+//! ```
+//!
+//! A frame holds a record or a *mark*, which says that all records before some number were durable.
+//!
 //! All integers are little-endian. Data from a disk is not trusted: decoders check bounds first,
 //! and checksums before they use a length. The module above explains the layout, and how damage is
 //! classified.
@@ -30,7 +39,8 @@ pub const SEGMENT_BYTES_MAX: usize = 1 << 30;
 pub const FLIP_SEARCH_BYTES_MAX: usize = 64 << 10;
 /// The unit that a disk writes atomically.
 pub const SECTOR_BYTES: usize = 512;
-/// Space at the end of a segment that appends leave for the marks of a last settle and a close.
+/// Space at the end of a segment that appends leave for the last marks: those of `Log::settle`,
+/// which reach into the next sector, and that of `Log::close`.
 pub(super) const END_RESERVE_BYTES: usize = SECTOR_BYTES + 3 * MARK_FRAME_BYTES;
 
 const MAGIC: [u8; 8] = *b"SYNODWAL";
@@ -267,8 +277,8 @@ impl Framer {
     ) -> [u8; FRAME_HEADER_BYTES] {
         assert!(payload.len() <= RECORD_BYTES_MAX, "a payload of {} bytes is over the limit", payload.len());
         let mut header = [0u8; FRAME_HEADER_BYTES];
-        let length = payload.len() as u32 | kind.code() << LENGTH_BITS;
-        header[0..4].copy_from_slice(&length.to_le_bytes());
+        let length_and_kind = payload.len() as u32 | kind.code() << LENGTH_BITS;
+        header[0..4].copy_from_slice(&length_and_kind.to_le_bytes());
         header[4..8].copy_from_slice(&index.to_le_bytes());
         header[8..12].copy_from_slice(&self.payload_checksum(payload).to_le_bytes());
         let checksum = self.header_checksum(offset, &header);
@@ -330,8 +340,8 @@ impl Framer {
         let length = (word & ((1 << LENGTH_BITS) - 1)) as usize;
         let fits = length <= RECORD_BYTES_MAX && offset + FRAME_HEADER_BYTES + length <= segment_bytes;
         // The payload of a mark has a fixed length.
-        let shaped = kind == FrameKind::Record || length == MARK_PAYLOAD_BYTES;
-        if !fits || !shaped || u32_at(bytes, 12) != self.header_checksum(offset, bytes) {
+        let suits_kind = kind == FrameKind::Record || length == MARK_PAYLOAD_BYTES;
+        if !fits || !suits_kind || u32_at(bytes, 12) != self.header_checksum(offset, bytes) {
             return None;
         }
         Some(FrameHeader { kind, length, index: u32_at(bytes, 4), payload_checksum: u32_at(bytes, 8) })

@@ -1,5 +1,13 @@
 //! The log: appends and syncs records, and moves from segment to segment. Its rules are in the
 //! module above.
+//!
+//! A *segment* is a file of a fixed size, with a header and then *frames*. A frame has a record or
+//! a *mark*, which says that all records before some number were durable. By the marks, an opening
+//! tells damage to a durable record from a write that a crash has torn.
+//!
+//! A record is first buffered in the *tail*, then written, then synced, and at last covered by a
+//! mark. So three record numbers follow each other: `marked_to <= durable_to <= next`. A *pool*
+//! supplies prepared files for new segments and *retires* old ones, which it removes or recycles.
 
 use super::buffer::{AlignedBuffer, TailBuffer};
 use super::directory::{Directory, DiskDirectory, File, write_blocks};
@@ -192,7 +200,8 @@ impl Log {
         // as a whole.
         let mut segments: VecDeque<SegmentHeader> = files.headers.into();
         if let Some((old, old_file)) = previous {
-            if old.first == next {
+            let has_no_records = old.first == next;
+            if has_no_records {
                 segments.pop_back();
                 pool.retiring.push_back(old.sequence);
             } else {
@@ -408,7 +417,7 @@ impl Log {
     }
 
     /// Whether the next append begins with a mark: it is the first since a write, and records have
-    /// become durable since the last mark (rule 2).
+    /// become durable since the last mark (rule 2 in `mod.rs`).
     fn owes_mark(&self) -> bool {
         self.tail.waiting_bytes() == 0 && self.marked_to < self.durable_to
     }

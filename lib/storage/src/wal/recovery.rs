@@ -4,6 +4,11 @@
 //! Opening reads the headers of all segments and the whole last segment, which has the end of the
 //! log. Earlier segments are read and verified one at a time while the caller iterates. So recovery
 //! holds one segment and the records of the last in memory, and reads each byte once.
+//!
+//! A segment is prepared in advance, as a new file or by recycling an old one, and is *begun* when
+//! it gets its header. The *extent* names the first and the last segment of the log (`extent.rs`).
+//! If one copy of the directory was laid over another, it tells the segments of the copy that came
+//! last from the leftovers of the other.
 
 use super::directory::{Directory, read_start, read_start_into};
 use super::error::LogError;
@@ -268,8 +273,7 @@ impl LogFiles {
         if fits {
             return Ok(());
         }
-        let reason = "its header is unreadable, but a later segment was written".into();
-        Err(LogError::Unusable { file: segment_name(skipped), offset: 0, reason })
+        Err(unusable(skipped, 0, "its header is unreadable, but a later segment was written"))
     }
 
     /// Adds the next segment to those in use, or to the unused ones if it was never begun.
@@ -279,53 +283,61 @@ impl LogFiles {
             .open_to_read(&file)
             .and_then(|opened| read_start(&*opened, DATA_OFFSET + BLOCK_BYTES))
             .map_err(LogError::io(format!("reading {file}")))?;
-        let unusable =
-            |offset, reason: &str| LogError::Unusable { file: file.clone(), offset, reason: reason.into() };
-
         match SegmentHeader::decode(&start) {
-            Ok(header) if header.sequence == sequence => {
-                if let Some(previous) = self.headers.last() {
-                    if previous.log_id != header.log_id {
-                        return Err(unusable(0, "it belongs to another log than the segment before it"));
-                    }
-                    if previous.first > header.first {
-                        return Err(unusable(0, "it begins before the segment that it follows"));
-                    }
-                }
-                self.check_skipped(directory, &header)?;
-                self.skipped = None;
-                self.headers.push(header);
-                return Ok(());
-            }
+            Ok(header) if header.sequence == sequence => self.add_used(directory, header),
             Ok(header) if header.sequence > sequence => {
-                return Err(unusable(0, "its header is of a later segment: the file has been renamed"));
+                Err(unusable(sequence, 0, "its header is of a later segment: the file has been renamed"))
             }
             Err(HeaderDamage::Version(found)) => {
-                return Err(LogError::Version { file, found, supported: FORMAT_VERSION });
+                Err(LogError::Version { file, found, supported: FORMAT_VERSION })
             }
-            // The file has no header, or that of its use before it was recycled. So it was never
-            // begun, unless it has frames, which is checked below.
-            Ok(_) | Err(HeaderDamage::Unreadable) => {}
+            // The file has no header, or that of its use before it was recycled.
+            Ok(_) | Err(HeaderDamage::Unreadable) => self.add_unused(sequence, &start),
         }
+    }
 
-        if start.len() < DATA_OFFSET + BLOCK_BYTES {
-            return Err(unusable(start.len() as u64, "it is shorter than any segment"));
+    /// Adds a segment that has its own header, if it fits to those before it.
+    fn add_used(&mut self, directory: &dyn Directory, header: SegmentHeader) -> Result<(), LogError> {
+        let sequence = header.sequence;
+        if let Some(previous) = self.headers.last() {
+            if previous.log_id != header.log_id {
+                return Err(unusable(sequence, 0, "it belongs to another log than the segment before it"));
+            }
+            if previous.first > header.first {
+                return Err(unusable(sequence, 0, "it begins before the segment that it follows"));
+            }
         }
-        let used = match self.headers.last() {
+        self.check_skipped(directory, &header)?;
+        self.skipped = None;
+        self.headers.push(header);
+        Ok(())
+    }
+
+    /// Adds a segment without a header of its own, as one that was never begun. It fails if its
+    /// first bytes, `start`, show that it was used after all.
+    fn add_unused(&mut self, sequence: u64, start: &[u8]) -> Result<(), LogError> {
+        if start.len() < DATA_OFFSET + BLOCK_BYTES {
+            return Err(unusable(sequence, start.len() as u64, "it is shorter than any segment"));
+        }
+        let was_used = match self.headers.last() {
             // The frame checksum includes the log and the sequence, so frames of an earlier use are
             // not valid here.
-            Some(known) => Framer::new(known.log_id, sequence).decode(&start, DATA_OFFSET).is_ok(),
+            Some(known) => Framer::new(known.log_id, sequence).decode(start, DATA_OFFSET).is_ok(),
             // The first segment of a log is never a recycled one, so it contains only zeros until
             // it is used.
             None => start.iter().any(|byte| *byte != 0),
         };
-        if used {
-            return Err(unusable(0, "both copies of its header are damaged"));
+        if was_used {
+            return Err(unusable(sequence, 0, "both copies of its header are damaged"));
         }
         self.unused.push(sequence);
         self.skipped.get_or_insert(sequence);
         Ok(())
     }
+}
+
+fn unusable(sequence: u64, offset: u64, reason: &str) -> LogError {
+    LogError::Unusable { file: segment_name(sequence), offset, reason: reason.into() }
 }
 
 /// The header of a segment that was begun, if it can be read.

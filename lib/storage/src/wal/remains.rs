@@ -1,4 +1,7 @@
 //! Reads what is sound of a damaged log, and replaces such a log by a new one.
+//!
+//! A log is a series of *segments*: files that are named by their sequence numbers, and prepared at
+//! their full size. A further file, the *extent*, names the segments that belong to the log.
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, read_start_into, write_blocks};
@@ -10,7 +13,7 @@ use super::format::{
 };
 use super::log::random_log_id;
 use super::recovery::{LogFiles, read_header};
-use super::scan::{correct_flipped_bits, sound_records};
+use super::scan::{Scan, correct_flipped_bits, sound_records};
 use super::segment_pool::{PREPARING_NAME, segment_name, sequence_of};
 use bytes::Bytes;
 use std::io;
@@ -61,14 +64,7 @@ impl Remains {
         segments.splice(..0, files.unused.drain(..));
 
         let mut remains = Remains::default();
-        let mut headers = Vec::new();
-        for &sequence in &segments {
-            match read_header(directory, sequence) {
-                Ok(header) => headers.extend(header),
-                Err(error) => remains.note_error(sequence, error),
-            }
-        }
-
+        let mut headers = remains.read_headers(directory, &segments);
         if headers.windows(2).any(|pair| pair[0].log_id != pair[1].log_id) {
             // The records of another log must never count, and only the extent knows which it is.
             headers.retain(|header| files.extent.is_some_and(|extent| extent.log_id == header.log_id));
@@ -76,16 +72,7 @@ impl Remains {
 
         let mut bytes = Vec::new();
         for (place, header) in headers.iter().enumerate() {
-            let file = segment_name(header.sequence);
-            let bad_sector = directory
-                .open_to_read(&file)
-                .and_then(|opened| read_around_bad_sectors(&*opened, &mut bytes))
-                .map_err(LogError::io(format!("reading {file}")))?;
-            let is_read = bad_sector.is_none();
-            if let Some(error) = bad_sector {
-                remains.note_error(header.sequence, error);
-            }
-
+            let is_fully_read = remains.read_segment(directory, header.sequence, &mut bytes)?;
             let continues_at = headers.get(place + 1).map(|next| next.first);
             if corrects {
                 correct_flipped_bits(&mut bytes, header, continues_at);
@@ -96,15 +83,9 @@ impl Remains {
             let copy = |(number, payload)| (number, Bytes::copy_from_slice(&bytes[payload]));
             remains.records.extend(found.records.into_iter().map(copy));
 
-            // The last segment decides where the log ends. If it is shorter than it was prepared, a
-            // later one may be missing: an opening cuts a segment behind its records when it has
-            // begun the next. So the end of a short segment counts only if it is not torn, and the
-            // file goes on beyond the place of such a cut.
-            let is_whole = bytes.len() as u64 == header.segment_bytes;
-            let end = found
-                .end
-                .filter(|end| is_whole || (!end.torn && bytes.len() > end.end.next_multiple_of(BLOCK_BYTES)));
-            remains.next = if is_read { end.map(|end| end.next) } else { None };
+            // Each segment overwrites this, so the last one decides where the log ends.
+            let end = found.end.filter(|end| is_fully_read && can_end_log(end, header, bytes.len()));
+            remains.next = end.map(|end| end.next);
         }
 
         // A later segment without a valid header may be unused, or damaged. In the second case the
@@ -120,6 +101,35 @@ impl Remains {
         Ok(remains)
     }
 
+    /// The headers of those segments that have a valid one.
+    fn read_headers(&mut self, directory: &dyn Directory, segments: &[u64]) -> Vec<SegmentHeader> {
+        let mut headers = Vec::new();
+        for &sequence in segments {
+            match read_header(directory, sequence) {
+                Ok(header) => headers.extend(header),
+                Err(error) => self.note_error(sequence, error),
+            }
+        }
+        headers
+    }
+
+    /// Reads a segment into `bytes`. Returns false if the disk has reported a bad sector.
+    fn read_segment(
+        &mut self,
+        directory: &dyn Directory,
+        sequence: u64,
+        bytes: &mut Vec<u8>,
+    ) -> Result<bool, LogError> {
+        let file = segment_name(sequence);
+        let bad_sector = directory
+            .open_to_read(&file)
+            .and_then(|opened| read_around_bad_sectors(&*opened, bytes))
+            .map_err(LogError::io(format!("reading {file}")))?;
+        let Some(error) = bad_sector else { return Ok(true) };
+        self.note_error(sequence, error);
+        Ok(false)
+    }
+
     /// Remembers the first error that stands for damage of the disk.
     fn note_error(&mut self, sequence: u64, error: io::Error) {
         if self.unreadable.is_none() && is_bad_sector(&error) {
@@ -133,6 +143,16 @@ impl Remains {
         let operation = format!("reading {}", segment_name(sequence));
         Some(LogError::Io { operation, source: io::Error::from_raw_os_error(code) })
     }
+}
+
+/// Whether the end that `scan` has found in a file of `file_bytes` counts as the end of the log.
+///
+/// When a log is opened and has begun its next segment, it cuts the former one behind its
+/// records. So if a file is shorter than it was prepared, a later segment may be missing. Its
+/// end then counts only if it is not torn, and the file goes on beyond the place of such a cut.
+fn can_end_log(scan: &Scan, header: &SegmentHeader, file_bytes: usize) -> bool {
+    let has_prepared_size = file_bytes as u64 == header.segment_bytes;
+    has_prepared_size || (!scan.torn && file_bytes > scan.end.next_multiple_of(BLOCK_BYTES))
 }
 
 /// Reads a segment, with zeros for the blocks that the disk cannot read. Returns the error of

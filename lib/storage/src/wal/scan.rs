@@ -1,8 +1,16 @@
 //! Finds the end of the valid records in a segment, and decides whether what follows is a torn tail
 //! or corruption.
 //!
-//! The rules, and what they cannot detect, are described in the module above. This file implements
-//! them for bytes in memory, so that the simulator and the fuzzer run the same code as the server.
+//! A segment is a series of *frames* with checksums. A frame holds a record or a *mark*, which here
+//! says that all records before some number were durable. A record's *number* counts in the whole
+//! log, and a frame's *index* counts the records before it in its segment. If a segment begins with
+//! record 10, record 12 has the index 2.
+//!
+//! The first invalid frame ends the *valid prefix*. It counts as a *torn tail*, a write that a
+//! crash has interrupted, unless there is `Evidence` that no crash can have caused it.
+//!
+//! The module above has the full rules, and what they cannot detect. This file implements them for
+//! bytes in memory, so that the simulator and the fuzzer run the same code as the server.
 
 use std::ops::Range;
 
@@ -118,6 +126,7 @@ pub fn sound_records(
         let mut records =
             Records { next: start.number(header), offset: start.offset, ..Records::new(header, until) };
         while let Some((number, payload)) = records.next(bytes) {
+            // The payload is a slice of `bytes`, so the difference of the addresses is its offset.
             let begin = payload.as_ptr().addr() - bytes.as_ptr().addr();
             found.records.push((number, begin..begin + payload.len()));
         }
@@ -279,40 +288,50 @@ fn judge(
 ) -> Result<Scan, Corruption> {
     let later_segment = continues_at.map(|first| Evidence::LaterSegment { first });
     let index = (state.next.0 - header.first.0) as u32;
-    let (later_mark, later_frames) = search_behind(bytes, framer, &state, index);
-    let evidence = later_segment.or(later_mark).or_else(|| flipped_bit(bytes, framer, state.end, damage));
+    let behind = search_behind(bytes, framer, &state, index);
+    let evidence = later_segment.or(behind.mark).or_else(|| flipped_bit(bytes, framer, state.end, damage));
     if let Some(evidence) = evidence {
         return Err(Corruption { offset: state.end as u64, record: state.next, evidence });
     }
+
+    // Zeros without later frames are just the unused rest of the segment.
     let blank = bytes[state.end.min(bytes.len())..].iter().take(FRAME_HEADER_BYTES).all(|byte| *byte == 0);
-    state.torn = later_frames || !blank;
+    state.torn = behind.has_later_frames || !blank;
     Ok(state)
 }
 
-/// Searches for valid frames behind the damage, where the record with `index` is expected. Returns
-/// a mark that says that this record was durable, if there is one, and whether any frame of that
-/// index or a later one was found. Payloads of records are not read, so the search takes one pass,
-/// whatever the bytes are.
-fn search_behind(bytes: &[u8], framer: &Framer, state: &Scan, index: u32) -> (Option<Evidence>, bool) {
+/// What a segment has behind an invalid frame.
+struct BehindDamage {
+    /// A mark that says that the record expected at the damage was durable.
+    mark: Option<Evidence>,
+    /// Whether some frame has the index of that record, or a later one.
+    has_later_frames: bool,
+}
+
+/// Searches for valid frames behind the damage, where the record with `index` is expected. Of a
+/// record it reads only the header (its *outline*), so the search takes one pass, whatever the
+/// bytes are.
+fn search_behind(bytes: &[u8], framer: &Framer, state: &Scan, index: u32) -> BehindDamage {
     let mut offset = state.end + FRAME_ALIGNMENT_BYTES;
-    let mut any = false;
+    let mut has_later_frames = false;
     while offset + FRAME_HEADER_BYTES <= bytes.len() {
         let Some(outline) = framer.outline(bytes, offset) else {
             offset += FRAME_ALIGNMENT_BYTES;
             continue;
         };
-        any |= outline.index >= index;
+        has_later_frames |= outline.index >= index;
         if outline.kind != FrameKind::Record
             && let Ok(mark) = framer.decode(bytes, offset)
         {
             let durable_to = RecordNumber(u64_at(mark.payload, 0));
             if durable_to > state.next {
-                return (Some(Evidence::Mark { mark: offset as u64, durable_to }), true);
+                let evidence = Evidence::Mark { mark: offset as u64, durable_to };
+                return BehindDamage { mark: Some(evidence), has_later_frames: true };
             }
         }
         offset = outline.end;
     }
-    (None, any)
+    BehindDamage { mark: None, has_later_frames }
 }
 
 /// The flipped bit that explains the damaged frame at `offset`; `None` if there is none, or if a

@@ -1,8 +1,15 @@
 //! Prepares segments in advance, and removes or recycles old ones.
 //!
 //! Filling a segment with zeros takes a tenth of a second or more, and appends must not wait for
-//! it. So a thread keeps the next segment ready. It also does all other work on file names, by
-//! these rules:
+//! it. So a thread keeps the next segment ready. The `SegmentPool` does that work, and the
+//! `SegmentPipeline` is the log's handle to it.
+//!
+//! A segment is named by its *sequence* number. It is *retired* when the log has forgotten its
+//! records, and is then reused, made a spare or removed. A *spare* is a file of the right size that
+//! waits to become a segment. The *extent* is a small file with the sequences of the log's oldest
+//! segment and of the newest prepared one.
+//!
+//! The pool also does all other work on file names, by these rules:
 //!
 //! - A segment gets its final name only after its zeros are durable. So a file with that name can
 //!   be overwritten safely.
@@ -15,9 +22,6 @@
 //! - The newest retired segment keeps its name until the next segment is needed, and is then
 //!   renamed to that one. Making a name durable costs as much as several syncs of records, and this
 //!   way one sync serves both ends of the log.
-//!
-//! A segment is *retired* when the log has forgotten its records. A *spare* is a file of the right
-//! size that waits to become a segment.
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, write_blocks};
@@ -158,15 +162,15 @@ impl SegmentPool {
         // An extent that begins too early does no harm, and the next segment writes it again.
         let _ = self.extent.write(&*self.directory);
         self.retiring.extend(sequences);
-        self.retire(RETIRED_KEPT);
+        self.dispose_of_retired(RETIRED_KEPT);
     }
 
     /// Removes or recycles retired segments except the newest `keep`, until a step fails.
-    fn retire(&mut self, keep: usize) {
+    fn dispose_of_retired(&mut self, keep: usize) {
         while self.retiring.len() > keep
             && let Some(sequence) = self.retiring.front().copied()
         {
-            if self.retire_one(sequence).is_err() {
+            if self.recycle_or_remove(sequence).is_err() {
                 return;
             }
             self.retiring.pop_front();
@@ -174,7 +178,7 @@ impl SegmentPool {
     }
 
     /// Turns a segment into a spare or removes it, and makes that durable.
-    fn retire_one(&mut self, sequence: u64) -> io::Result<()> {
+    fn recycle_or_remove(&mut self, sequence: u64) -> io::Result<()> {
         let name = segment_name(sequence);
         let spare = spare_name(sequence);
         let has_right_size = match self.directory.open_to_read(&name) {
@@ -233,8 +237,8 @@ impl SegmentPipeline {
                 pool.progress.set_work(true);
                 match task {
                     Task::Prepare(sequence) => {
-                        // This tries again what an earlier task has failed to retire.
-                        pool.retire(RETIRED_KEPT);
+                        // This tries again what an earlier task has failed to dispose of.
+                        pool.dispose_of_retired(RETIRED_KEPT);
                         // An error means that the log was dropped and does not need the segment.
                         let _ = outgoing.send(pool.prepare(sequence));
                     }
@@ -244,7 +248,7 @@ impl SegmentPipeline {
                 pool.progress.set_work(false);
             }
             // The log is dropped, so no retired segment has to wait for its reuse.
-            pool.retire(0);
+            pool.dispose_of_retired(0);
         })?;
 
         Ok(SegmentPipeline::Background {
@@ -260,7 +264,7 @@ impl SegmentPipeline {
     pub fn request(&mut self, sequence: u64) {
         match self {
             SegmentPipeline::Inline { pool, prepared } => {
-                pool.retire(RETIRED_KEPT);
+                pool.dispose_of_retired(RETIRED_KEPT);
                 *prepared = Some(pool.prepare(sequence));
             }
             SegmentPipeline::Background { tasks: Some(tasks), requested, .. } => {

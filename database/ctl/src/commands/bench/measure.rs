@@ -48,7 +48,8 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
     let count = load.clients.min(sending.connections.unwrap_or(by_default).into()) as usize;
     let dialer = Dialer::new(options)?;
     let tonic_client = client::Client::new(options)?;
-    // The connections are in one of these two lists, and the other stays empty.
+    // The connections are in one of these two lists, and the other stays empty. A channel is one of
+    // tonic's, and a caller is a connection without that library.
     let mut callers = Vec::new();
     let mut channels = Vec::new();
     for number in 0..count {
@@ -60,13 +61,6 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
     }
 
     let values = Values::letters(load.value.len());
-    // Makes the clients with the numbers `first`, `first + step` and so on.
-    let clients = |first: usize, step| -> Vec<Client> {
-        (first as u64..load.clients)
-            .step_by(step)
-            .map(|number| Client::new(number, load.clone()).with_values(values.clone()))
-            .collect()
-    };
     let own_cpu = || cpu_time(std::process::id()).unwrap_or_default();
     let plan = Plan::new(sending.time, sending.rate);
     let cpu_before = own_cpu();
@@ -75,21 +69,10 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
             return watch::measure(&dialer, callers, load, sending.rate, &plan).await;
         }
         if sending.is_plain {
-            return Ok(plain::run(tonic_client, &channels, clients(0, 1), &plan).await);
+            let all_clients = make_clients(load, &values, 0, 1);
+            return Ok(plain::run(tonic_client, &channels, all_clients, &plan).await);
         }
-        // Without round robin the ring is empty, so each loop gets `None` for its place.
-        let mut places = ring::places(if sending.is_round_robin { count } else { 0 }).into_iter();
-        let loops = callers.into_iter().enumerate().map(|(number, caller)| {
-            request_loop::run(
-                dialer.clone(),
-                number,
-                caller,
-                clients(number, count),
-                plan.clone(),
-                places.next(),
-            )
-        });
-        Ok(Measurement::sum(loops.collect::<JoinSet<_>>().join_all().await))
+        Ok(run_request_loops(&dialer, callers, load, &values, sending, &plan).await)
     };
 
     let progress = || {
@@ -103,6 +86,35 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
     }
     measurement.cpu = own_cpu().saturating_sub(cpu_before);
     Ok(measurement)
+}
+
+/// Runs one request loop on each connection, and adds up their results. The clients are dealt out
+/// in turn: of 9 connections, the first gets the clients 0, 9, 18 and so on.
+async fn run_request_loops(
+    dialer: &Dialer,
+    callers: Vec<Caller>,
+    load: &Load,
+    values: &Values,
+    sending: &Sending,
+    plan: &Plan,
+) -> Measurement {
+    let count = callers.len();
+    // For round robin, the loops form a ring, in which each passes a client on after an answer.
+    // Otherwise the ring is empty, so each loop gets `None` for its place.
+    let mut places = ring::places(if sending.is_round_robin { count } else { 0 }).into_iter();
+    let loops = callers.into_iter().enumerate().map(|(number, caller)| {
+        let clients = make_clients(load, values, number, count);
+        request_loop::run(dialer.clone(), number, caller, clients, plan.clone(), places.next())
+    });
+    Measurement::sum(loops.collect::<JoinSet<_>>().join_all().await)
+}
+
+/// Makes the clients with the numbers `first`, `first + step` and so on.
+fn make_clients(load: &Load, values: &Values, first: usize, step: usize) -> Vec<Client> {
+    (first as u64..load.clients)
+        .step_by(step)
+        .map(|number| Client::new(number, load.clone()).with_values(values.clone()))
+        .collect()
 }
 
 /// Writes all keys once, with values like those of [`measure`].

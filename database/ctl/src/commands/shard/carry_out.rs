@@ -2,7 +2,8 @@
 //!
 //! The cluster is watched by repeated [`Survey`]s, each of which has the shard map and the figures
 //! of all members. The map's field `planned` is the log index of its last plan. A shard is
-//! *settled* when its replicas are its *target*, the members that shall hold it.
+//! *settled* when its replicas are its *target*, the members that shall hold it. A *proposal* is
+//! what a command wants: a plan, a change of the intents, or both.
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal as _};
@@ -148,50 +149,66 @@ async fn follow(
     patience: Duration,
     line: &mut ProgressLine,
 ) -> Result<Survey, String> {
-    let mut last = Remainder::default();
-    // The time of the last progress.
-    let mut moved = Instant::now();
+    let mut progress = Progress::new();
     let mut pause = PAUSE_MIN;
-    // The most bytes that were ever missing.
-    let mut total = 0;
     loop {
         let mut obstacle = None;
-        let mut patience = patience;
-        match Survey::take(options, Freshness::Any).await.map(|survey| only(survey, starts)) {
+        let mut wait_max = patience;
+        match Survey::take(options, Freshness::Any).await.map(|survey| ignore_other_shards(survey, starts)) {
             // No member that answers has applied the plan yet.
             Ok(survey) if survey.map.planned < planned => {}
             Ok(survey) if survey.is_settled() => return Ok(survey),
             Ok(survey) => {
-                let now = Remainder::of(&survey);
-                // Sizes grow with the clients' writes, which is no progress.
-                if now.copies != last.copies || now.drops != last.drops || now.arrived != last.arrived {
-                    moved = Instant::now();
-                }
-                last = now;
-                total = total.max(now.bytes);
+                progress.update(Remainder::of(&survey));
                 if line.is_due() {
-                    line.show(&now.line(total));
+                    line.show(&progress.remainder.line(progress.total_bytes));
                 }
                 if survey.pending().any(|(_, id)| !survey.is_up(id)) {
-                    patience = patience.min(PATIENCE_WITH_ABSENT);
+                    wait_max = patience.min(PATIENCE_WITH_ABSENT);
                 }
                 obstacle = first_obstacle(&survey);
             }
             Err(failure) => obstacle = failure.message,
         }
 
-        if moved.elapsed() >= patience {
+        if progress.advanced_at.elapsed() >= wait_max {
             let obstacle = obstacle.map(|obstacle| format!(" ({obstacle})")).unwrap_or_default();
-            return Err(format!("no progress for {} s{obstacle}", moved.elapsed().as_secs()));
+            return Err(format!("no progress for {} s{obstacle}", progress.advanced_at.elapsed().as_secs()));
         }
         tokio::time::sleep(pause).await;
         pause = PAUSE_MAX.min(2 * pause);
     }
 }
 
+/// What the surveys of a plan have shown so far.
+struct Progress {
+    /// The work that was left at the last survey.
+    remainder: Remainder,
+    /// When the plan last made progress.
+    advanced_at: Instant,
+    /// The most bytes that were ever missing.
+    total_bytes: u64,
+}
+
+impl Progress {
+    fn new() -> Progress {
+        Progress { remainder: Remainder::default(), advanced_at: Instant::now(), total_bytes: 0 }
+    }
+
+    fn update(&mut self, new: Remainder) {
+        let old = self.remainder;
+        // `bytes` is left out: sizes grow with the clients' writes, which is no progress.
+        if new.copies != old.copies || new.drops != old.drops || new.arrived != old.arrived {
+            self.advanced_at = Instant::now();
+        }
+        self.remainder = new;
+        self.total_bytes = self.total_bytes.max(new.bytes);
+    }
+}
+
 /// Makes all shards of a survey look settled, except those that contain one of these keys. So the
 /// command does not wait for moves that are not its own.
-fn only(mut survey: Survey, keys: &[Bytes]) -> Survey {
+fn ignore_other_shards(mut survey: Survey, keys: &[Bytes]) -> Survey {
     let shards = &mut survey.map.shards;
     let rank = |key: &Bytes| shards.partition_point(|shard| shard.start <= *key).saturating_sub(1);
     let awaited: BTreeSet<usize> = keys.iter().map(rank).collect();

@@ -5,6 +5,9 @@
 //! says whether the cluster can do without one. A divided keyspace also needs a full [`Survey`],
 //! because the one within a roll lacks the keys, sizes and zones from which a [`Proposal`] for new
 //! places of the shards is made. A shard's *rank* is its position in the map.
+//!
+//! A plan comes with a change of the *intents*, which can mark the member as leaving. That change
+//! is taken back if the removal is then refused.
 
 use std::collections::BTreeSet;
 
@@ -62,11 +65,11 @@ pub(crate) async fn preview(options: &Options, member: u64) -> Result<Preview, F
 /// a copy, even for a moment. For a member that is down, the new copies are only planned, as far as
 /// there is room, and not awaited. Returns the change of the intents, for [`take_back`].
 pub(crate) async fn evacuate(options: &Options, member: u64) -> Result<IntendRequest, Failure> {
-    insist(async || hand_over(options, member).await).await
+    insist(async || try_to_evacuate(options, member).await).await
 }
 
 /// One attempt of [`evacuate`]. It returns an empty request if it has changed no intents.
-async fn hand_over(options: &Options, member: u64) -> Result<IntendRequest, Failure> {
+async fn try_to_evacuate(options: &Options, member: u64) -> Result<IntendRequest, Failure> {
     let roll = match call_roll(options, member).await {
         Ok(roll) => roll,
         Err(failure) if failure.exit == Exit::Unreachable => return Err(failure),
@@ -89,18 +92,30 @@ async fn hand_over(options: &Options, member: u64) -> Result<IntendRequest, Fail
         note!("{account}");
     }
     let Some(proposal) = proposal else { return Ok(IntendRequest::default()) };
-    if survey.answer(member).is_none() {
+    let is_down = survey.answer(member).is_none();
+    if is_down {
         // If this fails, the cluster chooses new replicas by itself when it removes the member.
         let is_accepted = submit(options, &proposal).await.is_ok();
         return Ok(if is_accepted { proposal.intents() } else { IntendRequest::default() });
     }
 
+    move_shards(options, survey, member, &proposal).await?;
+    Ok(proposal.intents())
+}
+
+/// Submits the plan for a member that runs, and waits until its shards have moved.
+async fn move_shards(
+    options: &Options,
+    survey: &Survey,
+    member: u64,
+    proposal: &Proposal<'_>,
+) -> Result<(), Failure> {
     let context = format!("{} was not removed", survey.name(member));
-    let planned = submit(options, &proposal).await.map_err(|failure| failure.within(&context))?;
+    let planned = submit(options, proposal).await.map_err(|failure| failure.within(&context))?;
     let moved = async {
-        watch(options, planned, &proposal, PATIENCE).await?;
+        watch(options, planned, proposal, PATIENCE).await?;
         let roll = call_roll(options, member).await?;
-        check_outcome(&roll, member, &proposal)
+        check_outcome(&roll, member, proposal)
     };
     if let Err(failure) = moved.await {
         // A command that has only stopped waiting leaves its plan to the cluster.
@@ -109,7 +124,7 @@ async fn hand_over(options: &Options, member: u64) -> Result<IntendRequest, Fail
         }
         return Err(failure.within(&context));
     }
-    Ok(proposal.intents())
+    Ok(())
 }
 
 /// The roll, in which the members other than `member` count as sound if only this command cannot
@@ -135,36 +150,54 @@ impl<'s> Removal<'s> {
             return Err(Failure::refused(NOT_FOUND));
         }
         check_votes(roll, member)?;
-        let name = survey.name(member);
-        let shards = words::counted(ranks_of(survey, member).len(), "shard");
         if !survey.map.divided || ranks_of(survey, member).is_empty() {
             check_copies(roll, member, None)?;
             return Ok(Removal { account: String::new(), proposal: None });
         }
 
-        let is_running = survey.answer(member).is_some();
         let mut proposal = Proposal::new(survey);
         proposal.assessment = roll.outlook.assessment.clone().unwrap_or_default();
-        // For a member that is down, shards move for copies and room, but not for zones or balance.
-        proposal.last_aim = if is_running { Aim::Balance } else { Aim::RoomAtPeak };
-        let planned = proposal.empty(member, roll.leader).and_then(|()| proposal.check());
+        let is_running = survey.answer(member).is_some();
         if is_running {
-            planned.map_err(|failure| failure.within(&format!("{name} was not removed")))?;
-            // The planner may have changed the shards between the two inquiries.
-            if survey.map.planned != roll.survey.map.planned {
-                return Err(Failure::refused(ShardError::MapChanged.to_string()));
-            }
-            let targets = Vec::from_iter(proposal.shards.iter().map(|shard| shard.target.clone()));
-            check_copies(roll, member, Some(&targets))?;
-            let account = if proposal.is_change() || proposal.empties(member) {
-                format!("{name} holds {shards}, which must move to other members first.\n{}", proposal.text())
-            } else {
-                format!("{name} holds {shards}, which all other members hold too.")
-            };
-            return Ok(Removal { account, proposal: Some(proposal) });
+            Self::of_running_member(roll, member, proposal)
+        } else {
+            Self::of_silent_member(roll, member, proposal)
         }
+    }
 
+    /// Plans the moves for a member that answers. Without a valid plan, its removal is refused.
+    fn of_running_member(roll: &Roll, member: u64, mut proposal: Proposal<'s>) -> Result<Self, Failure> {
+        let survey = proposal.survey;
+        let name = survey.name(member);
+        proposal.last_aim = Aim::Balance;
+        let planned = proposal.empty(member, roll.leader).and_then(|()| proposal.check());
+        planned.map_err(|failure| failure.within(&format!("{name} was not removed")))?;
+        // The planner may have changed the shards between the two inquiries.
+        if survey.map.planned != roll.survey.map.planned {
+            return Err(Failure::refused(ShardError::MapChanged.to_string()));
+        }
+        let targets = Vec::from_iter(proposal.shards.iter().map(|shard| shard.target.clone()));
+        check_copies(roll, member, Some(&targets))?;
+
+        let shards = words::counted(ranks_of(survey, member).len(), "shard");
+        let account = if proposal.is_change() || proposal.empties(member) {
+            format!("{name} holds {shards}, which must move to other members first.\n{}", proposal.text())
+        } else {
+            format!("{name} holds {shards}, which all other members hold too.")
+        };
+        Ok(Removal { account, proposal: Some(proposal) })
+    }
+
+    /// Plans the moves for a member that is down. Its removal does not depend on a valid plan.
+    fn of_silent_member(roll: &Roll, member: u64, mut proposal: Proposal<'s>) -> Result<Self, Failure> {
+        let survey = proposal.survey;
+        // Shards move for copies and room, but not for the later aims of zones and balance.
+        proposal.last_aim = Aim::RoomAtPeak;
+        let planned = proposal.empty(member, roll.leader).and_then(|()| proposal.check());
         check_copies(roll, member, None)?;
+
+        let name = survey.name(member);
+        let shards = words::counted(ranks_of(survey, member).len(), "shard");
         let account = format!(
             "{name} holds {shards} and does not answer. The cluster will copy them from other members."
         );

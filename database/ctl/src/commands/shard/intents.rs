@@ -36,13 +36,14 @@ impl Members {
     pub fn find(&self, survey: &Survey) -> Result<Vec<u64>, Failure> {
         let mut ids = self.members.iter().map(|name| survey.find(name)).collect::<Result<Vec<_>, _>>()?;
         let Some(zone) = &self.zone else { return Ok(ids) };
-        let all = || survey.peers.iter().map(|peer| peer.member.id).filter(|id| !survey.zone(*id).is_empty());
-        if all().all(|id| survey.zone(id) != zone) {
+        let with_zone =
+            || survey.peers.iter().map(|peer| peer.member.id).filter(|id| !survey.zone(*id).is_empty());
+        if with_zone().all(|id| survey.zone(id) != zone) {
             return Err(Failure::usage(format!(
                 "there is no zone {zone:?}: expected one that `synod shard list` shows"
             )));
         }
-        ids.extend(all().filter(|id| survey.zone(*id) == zone));
+        ids.extend(with_zone().filter(|id| survey.zone(*id) == zone));
         Ok(ids)
     }
 }
@@ -113,11 +114,13 @@ impl Announcement {
     pub fn unpin(survey: &Survey, ranks: &[usize]) -> Announcement {
         let IntentList { boundaries, pinned, .. } = &survey.intents;
         let shards = &survey.map.shards;
-        let mut ranks =
-            Vec::from_iter((0..shards.len()).filter(|rank| ranks.is_empty() || ranks.contains(rank)));
-        ranks.retain(|rank| {
-            boundaries.contains(&shards[*rank].start) || pinned.contains(&shards[*rank].start)
-        });
+        let is_named = |rank: &usize| ranks.is_empty() || ranks.contains(rank);
+        // The intents name a shard, and the boundary before it, by its first key.
+        let has_pin = |rank: &usize| {
+            let start = &shards[*rank].start;
+            boundaries.contains(start) || pinned.contains(start)
+        };
+        let ranks = Vec::from_iter((0..shards.len()).filter(is_named).filter(has_pin));
         if ranks.is_empty() {
             return Announcement { text: "There is nothing to unpin.".to_owned(), ..Announcement::default() };
         }

@@ -61,7 +61,7 @@ fn shard_row(survey: &Survey, rank: usize, is_hexadecimal: bool) -> Vec<String> 
         None => ["-"; 3].map(str::to_owned),
     };
     let holders = survey.names(&shard.replicas).join(" ");
-    let mut notes = vec![note(survey, rank), pin(survey, rank).to_owned()];
+    let mut notes = vec![shard_note(survey, rank), pin(survey, rank).to_owned()];
     notes.retain(|note| !note.is_empty());
     vec![(rank + 1).to_string(), start, keys, bytes, changes, holders, notes.join("; ")]
 }
@@ -73,7 +73,7 @@ fn member_table(survey: &Survey) -> Table {
 
 fn member_row(survey: &Survey, peer: &Peer) -> Vec<String> {
     let id = peer.member.id;
-    let (count, bytes) = share(survey, id);
+    let Holdings { count, bytes } = holdings(survey, id);
     let zone = match survey.zone(id) {
         "" => "-",
         zone => zone,
@@ -120,14 +120,21 @@ fn member_note(survey: &Survey, peer: &Peer) -> String {
 fn fullness(survey: &Survey, id: u64) -> Option<String> {
     let own = survey.answer(id)?;
     // A member without a quota reports 0, for which the division gives `None`.
-    let share = own.store_bytes.saturating_mul(100).checked_div(own.quota_bytes)?;
-    (share >= FULL_PERCENT).then(|| format!("{share} % full"))
+    let used_percent = own.store_bytes.saturating_mul(100).checked_div(own.quota_bytes)?;
+    (used_percent >= FULL_PERCENT).then(|| format!("{used_percent} % full"))
 }
 
 /// The number and the bytes of the shards that a member holds.
-fn share(survey: &Survey, id: u64) -> (usize, u64) {
+struct Holdings {
+    count: usize,
+    bytes: u64,
+}
+
+fn holdings(survey: &Survey, id: u64) -> Holdings {
     let held = (0..survey.map.shards.len()).filter(|rank| survey.map.shards[*rank].replicas.contains(&id));
-    (held.clone().count(), held.filter_map(|rank| survey.figures(rank)).map(|of| of.bytes).sum())
+    let count = held.clone().count();
+    let bytes = held.filter_map(|rank| survey.figures(rank)).map(|figures| figures.bytes).sum();
+    Holdings { count, bytes }
 }
 
 /// The note on what an operator has pinned of a shard; empty if nothing.
@@ -140,14 +147,22 @@ fn pin(survey: &Survey, rank: usize) -> &'static str {
 }
 
 /// Everything about a shard that is not as it shall be.
-fn note(survey: &Survey, rank: usize) -> String {
+fn shard_note(survey: &Survey, rank: usize) -> String {
+    let mut notes = notes_on_replicas(survey, rank);
+    notes.extend(notes_on_target(survey, rank));
+    notes.join("; ")
+}
+
+/// The notes on replicas that are down, nearly full or catching up.
+fn notes_on_replicas(survey: &Survey, rank: usize) -> Vec<String> {
     let shard = &survey.map.shards[rank];
     let mut notes = Vec::new();
     let up = shard.replicas.iter().filter(|id| survey.is_up(**id)).count();
     let silent = survey.names(shard.replicas.iter().filter(|id| survey.answer(**id).is_none()));
+    let lacks_majority = 2 * up <= shard.replicas.len();
     if up == 0 {
         notes.push("unavailable".to_owned());
-    } else if survey.map.divided && 2 * up <= shard.replicas.len() {
+    } else if survey.map.divided && lacks_majority {
         notes.push("takes no changes".to_owned());
     }
     if !silent.is_empty() {
@@ -166,6 +181,13 @@ fn note(survey: &Survey, rank: usize) -> String {
             notes.push(survey.name(*id) + " is catching up");
         }
     }
+    notes
+}
+
+/// The notes on a shard's receivers and leavers, and on a target with too few members.
+fn notes_on_target(survey: &Survey, rank: usize) -> Vec<String> {
+    let shard = &survey.map.shards[rank];
+    let mut notes = Vec::new();
     for id in receivers(shard) {
         let name = survey.name(id);
         if let Some(obstacle) = survey.obstacle(rank, id) {
@@ -182,7 +204,7 @@ fn note(survey: &Survey, rank: usize) -> String {
     if survey.map.divided && shard.target.len() < survey.map.copies as usize {
         notes.push(format!("lacks {}", counted(survey.map.copies as usize - shard.target.len(), "copy")));
     }
-    notes.join("; ")
+    notes
 }
 
 fn to_json(survey: &Survey) -> String {
@@ -209,14 +231,14 @@ fn shard_json(survey: &Survey, rank: usize) -> String {
     object
         .raw("replicas", &names(&shard.replicas))
         .raw("target", &names(&shard.target))
-        .text("note", &note(survey, rank))
+        .text("note", &shard_note(survey, rank))
         .text("pin", pin(survey, rank))
         .finish()
 }
 
 fn member_json(survey: &Survey, peer: &Peer) -> String {
     let id = peer.member.id;
-    let (count, bytes) = share(survey, id);
+    let Holdings { count, bytes } = holdings(survey, id);
     let object = Object::new()
         .text("id", &format!("{id:x}"))
         .text("name", &survey.name(id))
@@ -242,6 +264,6 @@ fn to_fields(survey: &Survey) -> Fields {
         let fields = fields.gap().value("Shard", rank + 1).quoted("Start", &shard.start);
         let fields =
             fields.each(survey.figures(rank), sizes).names("Replicas", &survey.names(&shard.replicas));
-        fields.names("Target", &survey.names(&shard.target)).quoted("Note", note(survey, rank))
+        fields.names("Target", &survey.names(&shard.target)).quoted("Note", shard_note(survey, rank))
     })
 }

@@ -7,6 +7,13 @@
 //! A survey has the shard map and each member's own figures. Users name a shard by its number, from
 //! 1, and the code by its *rank*, from 0. The commands `away`, `back` and `unpin` make no plan, and
 //! only change the operators' intents.
+//!
+//! A merge of two shards at different members takes two plans. The first moves one shard to the
+//! other's members, and its proposal has `then_merge` set. The command sends the second, which
+//! joins them, when that move is over.
+//!
+//! The calls are in `carry_out.rs`: `submit` sends a proposal, `intend` sends intents, `watch`
+//! waits for the moves, and `insist` runs a command again if another plan has come first.
 
 mod abandon;
 mod carry_out;
@@ -302,6 +309,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         }
         (_, Format::Fields) => return Err(Failure::unsupported_format("fields")),
         (_, Format::Protobuf) => return Err(Failure::unsupported_format("protobuf")),
+        // This only refuses `-w table`, before anything is sent.
         _ => context.printer_without_table()?,
     };
     match &arguments.action {
@@ -311,6 +319,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             block_on(abandon(context, &options, *shard, *dry_run, *yes))
         }
         Action::Away { members, time } => {
+            // The roll shows whether the cluster can do without these members.
             let roll = block_on(Roll::call(&options))?;
             block_on(announce(context, &options, |survey| {
                 Ok(Announcement::away(&roll, &members.find(survey)?, *time))
@@ -393,9 +402,9 @@ async fn abandon(
 ) -> Result<Exit, Failure> {
     let survey = Survey::take(options, Freshness::Current).await?;
     let rank = survey.rank(shard)?;
-    let order = Abandonment::new(&survey, rank)?;
+    let abandonment = Abandonment::new(&survey, rank)?;
     let mut printer = context.printer();
-    printer.print(&order)?;
+    printer.print(&abandonment)?;
     if dry_run {
         return Ok(Exit::Fine);
     }
@@ -404,7 +413,7 @@ async fn abandon(
     }
 
     let send = async |channel| {
-        client::shards(channel).abandon(order.request.clone()).await.map_err(name_missing_method)
+        client::shards(channel).abandon(abandonment.request.clone()).await.map_err(name_missing_method)
     };
     Client::new(options)?.call(Repeat::Forbidden, send).await?;
     if printer.format == Format::Simple {
@@ -566,8 +575,8 @@ async fn cut_large_shards(
         let urls: Vec<String> =
             survey.holders(rank).flat_map(|peer| peer.member.client_ur_ls.clone()).collect();
         let (start, end) = survey.range(rank);
-        let samples = (pieces * placement::SAMPLES_PER_PIECE).min(SAMPLES_MAX) as u32;
-        let request = CutRequest { start: start.clone(), end, pieces: samples };
+        let sample_count = (pieces * placement::SAMPLES_PER_PIECE).min(SAMPLES_MAX) as u32;
+        let request = CutRequest { start: start.clone(), end, pieces: sample_count };
 
         let holders = Client::with_endpoints(options, &urls)?;
         let send = async |channel: client::Channel| {

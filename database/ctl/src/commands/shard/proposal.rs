@@ -15,7 +15,7 @@ use synod_api::shards::{IntendRequest, IntentList, PlanRequest, PlannedShard, Zo
 use synod_api::summary::Assessment;
 use synod_cli_support::Failure;
 use synod_client::json::{self, Object};
-use synod_client::survey::Survey;
+use synod_client::survey::{Peer, Survey};
 use synod_client::words::{self, counted, grouped, listed, size};
 use synod_database::shard_map::layout::{Aim, FILL_PERCENT_MAX, Member, Piece};
 use synod_database::shard_map::placement::NodeId;
@@ -291,28 +291,7 @@ impl<'s> Proposal<'s> {
         });
         let rebalance = self.rebalance(leader);
         let targets = rebalance.targets(pieces.collect()).map_err(|refusal| self.explain(refusal))?;
-
-        // The ranks of the shards that keep their targets, because no replica is up to copy from.
-        let mut stranded = Vec::new();
-        for (rank, (shard, target)) in self.shards.iter_mut().zip(targets).enumerate() {
-            if shard.replicas.iter().any(|id| survey.is_up(*id)) || shard.target.is_empty() {
-                // Whether a member loses the shard although it may hold shards, which goes against
-                // a pin.
-                let is_undone = |id: &u64| members.contains(id) && !target.contains(&NodeId(*id));
-                if shard.is_pinned && self.may_unpin && shard.target.iter().any(is_undone) {
-                    self.lines.push(format!("Shard {} is unpinned, because it has to move.", rank + 1));
-                    shard.is_pinned = false;
-                }
-                shard.target = target.into_iter().map(|member| member.0).collect();
-            } else {
-                stranded.push(rank);
-            }
-        }
-        if !stranded.is_empty() {
-            let shards = words::shards(&stranded);
-            self.lines
-                .push(format!("No member that holds {shards} is up, so there is nothing to copy from."));
-        }
+        self.set_targets(targets, members);
 
         let zones = rebalance.holders().into_iter().map(|(id, member)| (id, member.zone)).collect();
         self.describe_spread(&zones);
@@ -322,6 +301,31 @@ impl<'s> Proposal<'s> {
             self.lines.push(format!("{} gets the least, because it leads.", survey.name(leader)));
         }
         Ok(())
+    }
+
+    /// Gives each shard its new target, unless it has no replica that is up to copy from.
+    fn set_targets(&mut self, targets: Vec<BTreeSet<NodeId>>, members: &[u64]) {
+        let survey = self.survey;
+        let mut stranded_ranks = Vec::new();
+        for (rank, (shard, target)) in self.shards.iter_mut().zip(targets).enumerate() {
+            let has_source = shard.replicas.iter().any(|id| survey.is_up(*id));
+            if !has_source && !shard.target.is_empty() {
+                stranded_ranks.push(rank);
+                continue;
+            }
+            // It goes against a pin if a member loses the shard although it may hold shards.
+            let breaks_pin = |id: &u64| members.contains(id) && !target.contains(&NodeId(*id));
+            if shard.is_pinned && self.may_unpin && shard.target.iter().any(breaks_pin) {
+                self.lines.push(format!("Shard {} is unpinned, because it has to move.", rank + 1));
+                shard.is_pinned = false;
+            }
+            shard.target = target.into_iter().map(|member| member.0).collect();
+        }
+        if !stranded_ranks.is_empty() {
+            let shards = words::shards(&stranded_ranks);
+            self.lines
+                .push(format!("No member that holds {shards} is up, so there is nothing to copy from."));
+        }
     }
 
     /// Whether one of the `members` shall hold less than two thirds of what each other one holds.
@@ -582,40 +586,45 @@ impl<'s> Proposal<'s> {
         let before = &self.survey.map.shards;
         for peer in &self.survey.peers {
             let id = peer.member.id;
-            let name = self.survey.name(peer.member.id);
             // Whether this proposal adds the member to the shard's target, and no earlier plan has.
             let is_new = |shard: &Planned| {
                 let rank = before.partition_point(|former| former.start <= shard.start).saturating_sub(1);
                 !before[rank].target.contains(&id)
             };
-            if !self.incoming(id).any(is_new) {
-                continue;
+            if self.incoming(id).any(is_new)
+                && let Some(problem) = self.problem_of_receiver(peer)
+            {
+                return Err(Failure::refused(problem));
             }
-            let problem = match &peer.answer {
-                Err(reason) => format!("{name} cannot take a shard, because it does not answer ({reason})"),
-                Ok(own) if own.quota_bytes > 0 && self.share(id) > own.quota_bytes => format!(
-                    "{name} would hold {}, but its quota is {}: add members, compact the history, or raise \
-                     its --quota-backend-bytes",
-                    size(self.share(id)),
-                    size(own.quota_bytes)
-                ),
-                Ok(_) if self.assessment.lack_room.contains(&id) => {
-                    format!(
-                        "{name} cannot take a shard, because it is full: compact the history, or free disk space"
-                    )
-                }
-                Ok(_) => match self.assessment.room_bytes.get(&id) {
-                    Some(room) if self.share(id) > *room => format!(
-                        "{name} would hold {}, but its disk has room for {}: free disk space, or add members",
-                        size(self.share(id)),
-                        size(*room)
-                    ),
-                    _ => continue,
-                },
-            };
-            return Err(Failure::refused(problem));
         }
         Ok(())
+    }
+
+    /// Why a member cannot take the shards that it shall hold; `None` if it can.
+    fn problem_of_receiver(&self, peer: &Peer) -> Option<String> {
+        let id = peer.member.id;
+        let name = self.survey.name(id);
+        let share = self.share(id);
+        Some(match &peer.answer {
+            Err(reason) => format!("{name} cannot take a shard, because it does not answer ({reason})"),
+            Ok(own) if own.quota_bytes > 0 && share > own.quota_bytes => format!(
+                "{name} would hold {}, but its quota is {}: add members, compact the history, or raise \
+                 its --quota-backend-bytes",
+                size(share),
+                size(own.quota_bytes)
+            ),
+            Ok(_) if self.assessment.lack_room.contains(&id) => format!(
+                "{name} cannot take a shard, because it is full: compact the history, or free disk space"
+            ),
+            Ok(_) => {
+                let room = self.assessment.room_bytes.get(&id).copied().filter(|room| share > *room)?;
+                format!(
+                    "{name} would hold {}, but its disk has room for {}: free disk space, or add members",
+                    size(share),
+                    size(room)
+                )
+            }
+        })
     }
 
     /// The first keys of the shards that the command waits for: those in its focus that have to
@@ -644,9 +653,8 @@ impl<'s> Proposal<'s> {
             // do.
             let lacks_receiver = self.focus.is_some() && receivers.any(|id| !found.target.contains(id));
             let is_leaver = |id: &u64| self.leaving.contains(id) && !planned.target.contains(id);
-            let is_undone = found.target.len() < planned.target.len()
-                || lacks_receiver
-                || found.target.iter().any(is_leaver);
+            let lacks_copies = found.target.len() < planned.target.len();
+            let is_undone = lacks_copies || lacks_receiver || found.target.iter().any(is_leaver);
             if is_undone && found.start == planned.start && awaited.contains(&planned.start) {
                 let number = rank + 1;
                 let names = listed(&now.names(&found.target));

@@ -66,7 +66,10 @@ impl Answers {
 }
 
 impl Roll {
-    /// Asks the endpoints for the members, and then all members at once.
+    /// Asks the endpoints for the members, and then all members at once. The first answer also
+    /// gives the commit index that each member should have applied. If another member is further
+    /// ahead, its list and its index count instead, and the members that this concerns are asked
+    /// again.
     pub async fn call(options: &Options) -> Result<Roll, Failure> {
         // A login would need a leader.
         let options = &Options { user: None, ..options.clone() };
@@ -74,8 +77,7 @@ impl Roll {
         let first = ask(&Client::new(options)?, 0).await?;
         // A member that is down is not dialled again and again: its silence is an answer too.
         let options = &Options { waits_for_server: false, ..options.clone() };
-        // The id of the member that has given the first answer.
-        let endpoint = first.summary.status.header.map(|header| header.member_id);
+        let first_id = first.summary.status.header.map(|header| header.member_id);
         let mut list = first.summary.list.map_err(|status| client::failure_of(&status))?;
         let mut answers = ask_each(options, &list.members, first.summary.status.raft_index).await;
         let mut committed = first.summary.status.raft_index;
@@ -98,7 +100,7 @@ impl Roll {
             Ok(late) if late.applied_index() < committed => ask_member(options, member, committed).await,
             // The member may be within reach at the endpoint, but not at its advertised URLs, as
             // with a forwarded port.
-            Err(_) if endpoint == Some(member.id) => ask_at(Client::new(options), member, committed).await,
+            Err(_) if first_id == Some(member.id) => ask_at(Client::new(options), member, committed).await,
             answer => answer,
         });
         let answers = join_all(again).await;
@@ -113,13 +115,8 @@ impl Roll {
         map: ListResponse,
         committed: u64,
     ) -> Roll {
-        let statuses = members.iter().flat_map(|(_, answers)| answers).map(|it| &it.summary.status);
-        let newest = statuses.filter(|status| status.leader != 0).max_by_key(|status| status.raft_term);
-        let leader = newest.map(|status| status.leader);
-        let answering =
-            members.iter().filter_map(|(member, answers)| Some((member.id, answers.as_ref().ok()?)));
-        let best = answering.max_by_key(|(id, answers)| (leader == Some(*id), answers.applied_index()));
-        let outlook = best.and_then(|(_, answers)| answers.summary.outlook.clone()).unwrap_or_default();
+        let leader = newest_leader(&members);
+        let outlook = best_outlook(&members, leader);
 
         let mut voters = BTreeSet::new();
         let mut troubles = BTreeMap::new();
@@ -209,6 +206,21 @@ impl Trouble {
             Trouble::DiskFull => "has a nearly full disk".to_owned(),
         }
     }
+}
+
+/// The leader in the newest term for which a member names one. The id 0 names none.
+fn newest_leader(members: &[(Member, Result<Answers, String>)]) -> Option<u64> {
+    let answers = members.iter().filter_map(|(_, answers)| answers.as_ref().ok());
+    let statuses = answers.map(|answers| &answers.summary.status);
+    let newest = statuses.filter(|status| status.leader != 0).max_by_key(|status| status.raft_term);
+    newest.map(|status| status.leader)
+}
+
+/// The leader's outlook if it has answered, and otherwise that of the member that has applied most.
+fn best_outlook(members: &[(Member, Result<Answers, String>)], leader: Option<u64>) -> Outlook {
+    let answering = members.iter().filter_map(|(member, answers)| Some((member.id, answers.as_ref().ok()?)));
+    let best = answering.max_by_key(|(id, answers)| (leader == Some(*id), answers.applied_index()));
+    best.and_then(|(_, answers)| answers.summary.outlook.clone()).unwrap_or_default()
 }
 
 async fn ask_each(options: &Options, members: &[Member], committed: u64) -> Vec<Result<Answers, String>> {

@@ -59,43 +59,55 @@ impl<'r> Verdict<'r> {
     /// members that each shard shall have.
     pub fn on_removal(roll: &'r Roll, member: u64, targets: Option<&[BTreeSet<u64>]>) -> Self {
         let mut verdict = Verdict::new(roll, [member].into());
-        let trouble = roll.troubles.get(&member);
         // The removal of a member that does not work costs no majority, and may be the cure. It is
         // then enough that a majority of the other voters answers at all.
-        let is_loss = trouble.is_none();
+        let is_working = !roll.troubles.contains_key(&member);
         if roll.voters.contains(&member) {
             let voters = &roll.voters - &verdict.gone;
-            verdict.count_votes(voters, if is_loss { Verdict::stays } else { Verdict::answers });
+            verdict.count_votes(voters, if is_working { Verdict::stays } else { Verdict::answers });
         }
-
-        let survey = &roll.survey;
-        if !survey.map.divided {
-            let has_started = survey.peer(member).is_some_and(|peer| !peer.member.client_ur_ls.is_empty());
-            let mut others = survey.peers.iter().filter(|peer| !peer.member.is_learner);
-            if has_started && !others.any(|peer| verdict.keeps_copy(0, peer.member.id)) {
-                verdict.bare.push(0);
-            }
-            return verdict;
+        if roll.survey.map.divided {
+            verdict.judge_shards_of(member, targets);
+        } else {
+            verdict.judge_whole_keyspace(member);
         }
+        verdict
+    }
 
+    /// Notes if the removal of a member leaves an undivided keyspace without a sound copy.
+    fn judge_whole_keyspace(&mut self, member: u64) {
+        let survey = &self.roll.survey;
+        // A member publishes its client URLs when it starts. One that never did has no copy.
+        let has_started = survey.peer(member).is_some_and(|peer| !peer.member.client_ur_ls.is_empty());
+        let mut holders = survey.peers.iter().filter(|peer| !peer.member.is_learner);
+        if has_started && !holders.any(|peer| self.keeps_copy(0, peer.member.id)) {
+            self.bare.push(0);
+        }
+    }
+
+    /// Notes the shards that the removal of a member leaves without a sound copy, or without a
+    /// majority in their `targets`.
+    fn judge_shards_of(&mut self, member: u64, targets: Option<&[BTreeSet<u64>]>) {
+        let roll = self.roll;
+        let trouble = roll.troubles.get(&member);
+        let is_working = trouble.is_none();
         // If the shards move first, the member's own copies can be copied from, so no other replica
         // needs a sound one.
         let is_source = targets.is_some() && !trouble.is_some_and(Trouble::affects_keys);
-        for (rank, shard) in survey.map.shards.iter().enumerate() {
+        for (rank, shard) in roll.survey.map.shards.iter().enumerate() {
             if !shard.replicas.contains(&member) {
                 continue;
             }
-            if !is_source && !shard.replicas.iter().any(|id| verdict.keeps_copy(rank, *id)) {
-                verdict.bare.push(rank);
+            if !is_source && !shard.replicas.iter().any(|id| self.keeps_copy(rank, *id)) {
+                self.bare.push(rank);
             }
             if let Some(target) = targets.and_then(|targets| targets.get(rank))
-                && is_loss
-                && !verdict.has_majority(rank, &Vec::from_iter(target - &verdict.gone))
+                && is_working
+                && !self.has_majority(rank, &Vec::from_iter(target - &self.gone))
             {
-                verdict.stopped.push(rank);
+                self.stopped.push(rank);
             }
         }
-        verdict
     }
 
     fn new(roll: &'r Roll, gone: BTreeSet<u64>) -> Self {
@@ -137,11 +149,11 @@ impl<'r> Verdict<'r> {
         self.roll.survey.peer(id).is_some()
             && !self.gone.contains(&id)
             && !self.roll.troubles.get(&id).is_some_and(Trouble::affects_keys)
-            && !self.lacks(rank, id)
+            && !self.must_copy_again(rank, id)
     }
 
-    /// Whether a replica has yet to copy its shard again.
-    fn lacks(&self, rank: usize, id: u64) -> bool {
+    /// Whether the map lists a member as a replica of a shard that it does not hold at present.
+    fn must_copy_again(&self, rank: usize, id: u64) -> bool {
         let survey = &self.roll.survey;
         survey.map.divided
             && survey.map.shards[rank].replicas.contains(&id)
@@ -150,7 +162,7 @@ impl<'r> Verdict<'r> {
 
     /// Whether most of these `members` would be able to take the changes of a shard.
     fn has_majority(&self, rank: usize, members: &[u64]) -> bool {
-        let left = members.iter().filter(|id| self.stays(**id) && !self.lacks(rank, **id));
+        let left = members.iter().filter(|id| self.stays(**id) && !self.must_copy_again(rank, **id));
         left.count() >= majority(members.len())
     }
 
@@ -208,7 +220,8 @@ impl<'r> Verdict<'r> {
         let Roll { survey, troubles, .. } = self.roll;
         let mut uncounted = Vec::new();
         for id in survey.peers.iter().map(|peer| peer.member.id).filter(|id| !self.gone.contains(id)) {
-            let lacked = Vec::from_iter((0..survey.map.shards.len()).filter(|rank| self.lacks(*rank, id)));
+            let lacked =
+                Vec::from_iter((0..survey.map.shards.len()).filter(|rank| self.must_copy_again(*rank, id)));
             let has_started = survey.peer(id).is_some_and(|peer| !peer.member.client_ur_ls.is_empty());
             if troubles.contains_key(&id) && !has_started {
                 uncounted.push((id, "has not started yet".to_owned()));

@@ -30,21 +30,27 @@ struct WatchLine {
     target: Target,
 }
 
+/// The watches that the lines have started.
+struct Watches {
+    /// For each watch, the channel that makes it request a progress notification.
+    progress: Vec<mpsc::Sender<()>>,
+    tasks: JoinSet<Result<(), Failure>>,
+}
+
 /// Runs until the end of standard input. A watch that the server cancels ends alone.
 pub async fn run(client: Client, printer: Printer<'static>) -> Result<Exit, Failure> {
     LocalSet::new().run_until(follow(Rc::new(client), Rc::new(RefCell::new(printer)))).await
 }
 
+/// Reads and executes lines, until the input ends or a watch fails.
 async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> Result<Exit, Failure> {
     let mut lines = BufReader::new(tokio::io::stdin()).take(LINE_BYTES_MAX + 1).lines();
-    let mut watches = JoinSet::new();
-    // For each watch, the channel that makes it request a progress notification.
-    let mut progress: Vec<mpsc::Sender<()>> = Vec::new();
+    let mut watches = Watches { progress: Vec::new(), tasks: JoinSet::new() };
     let mut has_input = false;
     loop {
         let line = tokio::select! {
             line = lines.next_line() => line,
-            Some(ended) = watches.join_next() => {
+            Some(ended) = watches.tasks.join_next() => {
                 ended.map_err(|error| Failure::internal(error.to_string()))??;
                 continue;
             }
@@ -61,33 +67,41 @@ async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> R
             return if has_input { Ok(Exit::Fine) } else { Err(Failure::usage(empty)) };
         };
         has_input = true;
+        watches.execute(&line, &client, &printer).await;
+    }
+}
 
-        let words = match words::split(&line) {
+impl Watches {
+    /// Executes one line. An invalid one is reported and skipped.
+    async fn execute(&mut self, line: &str, client: &Rc<Client>, printer: &Rc<RefCell<Printer<'static>>>) {
+        let words = match words::split(line) {
             Ok(words) => words,
             Err(problem) => {
                 note!("Invalid command {line} ({problem})");
-                continue;
+                return;
             }
         };
         match words.first().and_then(|word| word.to_str()) {
-            Some("watch") if progress.len() < WATCHES_MAX => {
-                match begin(&client, words[1..].to_vec()).await {
-                    Ok((session, command)) => {
-                        progress.push(session.progress_requests());
-                        watches.spawn_local(watch(client.clone(), printer.clone(), session, command));
-                    }
-                    Err(problem) => note!("Invalid command {line} ({problem})"),
-                }
+            Some("watch") if self.progress.len() >= WATCHES_MAX => {
+                note!("the limit of {WATCHES_MAX} watches is reached")
             }
-            Some("watch") => note!("the limit of {WATCHES_MAX} watches is reached"),
-            Some("progress") => {
-                progress.retain(|watch| !watch.is_closed());
-                for watch in &progress {
-                    // Fails if enough progress requests are waiting, which will be answered.
-                    let _ = watch.try_send(());
+            Some("watch") => match begin(client, words[1..].to_vec()).await {
+                Ok((session, command)) => {
+                    self.progress.push(session.progress_requests());
+                    self.tasks.spawn_local(watch(Rc::clone(client), Rc::clone(printer), session, command));
                 }
-            }
+                Err(problem) => note!("Invalid command {line} ({problem})"),
+            },
+            Some("progress") => self.request_progress(),
             _ => note!("Invalid command {line} (watch and progress supported)"),
+        }
+    }
+
+    fn request_progress(&mut self) {
+        self.progress.retain(|watch| !watch.is_closed());
+        for watch in &self.progress {
+            // This fails if enough progress requests are waiting, which will be answered.
+            let _ = watch.try_send(());
         }
     }
 }

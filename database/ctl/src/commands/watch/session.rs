@@ -61,28 +61,30 @@ impl Session {
     ) -> Result<(), Failure> {
         // The time of the first failure since the last response.
         let mut broken_since: Option<Instant> = None;
-        let mut failures = 0;
+        let mut broken_connections = 0;
         loop {
-            let (failure, is_final) = match self.follow(client, &mut show, &mut broken_since).await {
+            // A failure after which the watch may try again.
+            let failure = match self.follow(client, &mut show, &mut broken_since).await {
                 Ok(End::Canceled) => return Ok(()),
-                // Before a server has confirmed the watch, each endpoint is tried once.
                 Ok(End::Broken(reason)) => {
-                    failures += 1;
-                    (Failure::unreachable(reason), !self.has_begun && failures >= client.endpoints())
+                    broken_connections += 1;
+                    // Before a server has confirmed the watch, each endpoint is tried once.
+                    if !self.has_begun && broken_connections >= client.endpoints() {
+                        return Err(Failure::unreachable(reason));
+                    }
+                    Failure::unreachable(reason)
                 }
-                Err(failure) => {
-                    let is_final = failure.exit != Exit::Unreachable || !self.has_begun;
-                    (failure, is_final)
-                }
+                Err(failure) if self.has_begun && failure.exit == Exit::Unreachable => failure,
+                Err(failure) => return Err(failure),
             };
 
-            if broken_since.is_none() && !is_final && self.has_begun {
+            if self.has_begun && broken_since.is_none() {
                 let revision = self.next_revision;
                 let reason = failure.message.as_deref().unwrap_or_default();
                 note!("the watch's connection broke ({reason}); resuming from revision {revision}");
             }
             let since = *broken_since.get_or_insert_with(Instant::now);
-            if is_final || since.elapsed() > RESUME_TIME_MAX {
+            if since.elapsed() > RESUME_TIME_MAX {
                 return Err(failure);
             }
             self.endpoint += 1;
@@ -133,7 +135,8 @@ impl Session {
                 } => match answer {
                     Ok(Some(answer)) => {
                         *broken_since = None;
-                        if self.take(answer, show).await? {
+                        let is_last = self.show_and_advance(answer, show).await?;
+                        if is_last {
                             return Ok(End::Canceled);
                         }
                     }
@@ -152,7 +155,7 @@ impl Session {
 
     /// Shows a response, unless it only confirms the watch, and updates the position. Returns
     /// whether it was the last one.
-    async fn take(
+    async fn show_and_advance(
         &mut self,
         answer: WatchResponse,
         show: &mut impl AsyncFnMut(WatchResponse) -> Result<(), Failure>,
@@ -173,6 +176,7 @@ impl Session {
         show(answer).await?;
         let shown_up_to = match last_event {
             Some(revision) => revision,
+            // A cancellation without events shows no revision.
             None if is_last => 0,
             // A response without events reports progress.
             None => revision,

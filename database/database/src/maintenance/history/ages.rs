@@ -4,6 +4,11 @@
 //! reports to the cluster, which keeps the last report as a [`Record`]. The time in a record is
 //! from another machine's clock, and stands still while the cluster is idle. So each member also
 //! goes by what it has seen itself.
+//!
+//! A backup that lacks a change has lacked it at most since the later of two times: the one in its
+//! record, and the one at which this member last knew it to be complete. For example, the record of
+//! an idle cluster says 9:00, the member sees it complete at 9:30, and a change follows. If the
+//! backup still lacks that change at 9:32, its age is 2 minutes, and not 32.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -75,6 +80,7 @@ impl BackupAges {
     pub fn may_hold_history(&self, record: &Record, facts: &Facts, revision: Revision, now: u64) -> bool {
         let limit = if facts.has_any_alarm() { self.age_max / ALARM_SHARE } else { self.age_max };
         // The users have no history, so a backup that lacks only them costs no room.
+        // Passing the record's own users leaves them out of the comparison.
         self.lag(record, (revision, record.users), now) <= limit
     }
 
@@ -84,6 +90,7 @@ impl BackupAges {
         let seen = self.seen.get(&record.line).copied().unwrap_or_default();
         // A time in the record that this member has not seen yet counts as reported now.
         let reported_at = if seen.saved_millis == record.saved_millis { seen.reported_at } else { now };
+        // The other clock may be ahead, so its time counts at most as that of the report.
         let saved_at = record.saved_millis.min(reported_at);
         let since = if record.is_complete(store) { now } else { saved_at.max(seen.complete_at) };
         Duration::from_millis(now.saturating_sub(since))

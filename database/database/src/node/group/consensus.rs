@@ -2,7 +2,8 @@
 //!
 //! The other parts queue their commands for Raft with [`Consensus::request`], each with the reason
 //! by which `raft_loop.rs` later handles its reply. This file also decides whether a change may be
-//! written yet, by the [format levels](crate::level) that the members read.
+//! written yet, by the [format levels](crate::level) that the members read. An *envelope* is a
+//! change with its origin and its numbers there, in the form that the log has.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -48,7 +49,8 @@ pub(in crate::node) struct Consensus {
     /// The entries that were passed to the replica and are not applied.
     unapplied: Backlog<Index>,
     /// The term and the last entry of the furthest append that was dropped because of a backlog.
-    dropped: (Term, Index),
+    /// Such pairs are compared by their terms first.
+    furthest_dropped: (Term, Index),
     /// The format level that is needed to read the log.
     level: Level,
 }
@@ -97,7 +99,7 @@ impl Consensus {
             committed: index,
             applied: index,
             unapplied: Backlog::default(),
-            dropped: (Term(0), Index(0)),
+            furthest_dropped: (Term(0), Index(0)),
             level,
         }
     }
@@ -243,13 +245,15 @@ impl Consensus {
             // The leader takes the append for lost, and sends it again later.
             raft::Message::Append { term, previous, entries, .. } if self.is_backlogged(fx) => {
                 let last = entries.last().map_or(previous.index, |entry| entry.index);
-                self.dropped = self.dropped.max((*term, last));
+                self.furthest_dropped = self.furthest_dropped.max((*term, last));
                 fx.note("append to a node that is backlogged", 1);
                 true
             }
             // The leader asks this node to take over. It would lose the election without the
             // entries that it has dropped.
-            raft::Message::TimeoutNow { term } => self.dropped > (*term, self.raft.log().last().index),
+            raft::Message::TimeoutNow { term } => {
+                self.furthest_dropped > (*term, self.raft.log().last().index)
+            }
             _ => false,
         }
     }
@@ -285,21 +289,30 @@ impl Consensus {
     /// callers, and those of a move take their older forms.
     pub fn readable_form(&self, bytes: Bytes, fx: &Fx<'_, '_>) -> Option<Bytes> {
         let level = Envelope::peek_level(&bytes);
-        let is_older = |member| fx.peers.reads_less(member, level);
-        let is_first_with_caller = level == Level::CALLERS && level > self.level;
-        if is_first_with_caller && self.raft.configuration().members().any(is_older) {
+        if self.must_omit_caller(level, fx) {
             let envelope = Envelope::decode(bytes)?;
-            let envelope = Envelope { change: envelope.change.without_caller(), ..envelope };
-            return self.may_write(envelope.change.level(), fx).then(|| envelope.encode());
+            let change = envelope.change.without_caller();
+            return self.encode_if_writable(Envelope { change, ..envelope }, fx);
         }
-
         if self.may_write(level, fx) {
             return Some(bytes);
         }
+
         let envelope = Envelope::decode(bytes)?;
         let Change::Move(change) = &envelope.change else { return None };
         let change = Change::Move(change.older_form()?.into());
-        self.may_write(change.level(), fx).then(|| Envelope { change, ..envelope }.encode())
+        self.encode_if_writable(Envelope { change, ..envelope }, fx)
+    }
+
+    /// Whether a change of this level would raise the log to `Level::CALLERS`, although some member
+    /// has reported that it reads only lower levels.
+    fn must_omit_caller(&self, level: Level, fx: &Fx<'_, '_>) -> bool {
+        let is_older = |member| fx.peers.reads_less(member, level);
+        level == Level::CALLERS && level > self.level && self.raft.configuration().members().any(is_older)
+    }
+
+    fn encode_if_writable(&self, envelope: Envelope, fx: &Fx<'_, '_>) -> Option<Bytes> {
+        self.may_write(envelope.change.level(), fx).then(|| envelope.encode())
     }
 }
 
@@ -321,7 +334,8 @@ fn must_read(member: NodeId, level: Level, fx: &Fx<'_, '_>) -> bool {
     }
 }
 
-/// The envelope of a change that the cluster makes on its own.
+/// The envelope of a change that the cluster makes on its own. It has no session, so its boot
+/// number, its sequence number and its floor are 0.
 pub(super) fn internal(change: Change) -> Bytes {
     Envelope::new((INTERNAL, 0, 0), 0, change).encode()
 }

@@ -6,7 +6,10 @@
 //!
 //! The [`Lessor`] has the deadlines, and its module has the rules. A *checkpoint* is an entry that
 //! records the remaining time of leases for the next leader. A renewal after a checkpoint needs an
-//! entry too, with the time 0, and its answer waits for that.
+//! entry too, and its answer waits for that.
+//!
+//! Expired leases are revoked in waves. Once `REVOCATIONS_MAX` are under way, the leader waits
+//! until most of them are applied, and then pauses: for 60 ms if they took 30 ms.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,6 +35,8 @@ const REVOCATION_PAUSE_FACTOR: u32 = 2;
 /// The longest such pause. The measured time includes the commit, so without a limit a distant
 /// follower would delay expiries a lot.
 const REVOCATION_PAUSE_MAX: Duration = Duration::from_millis(100);
+/// In a checkpoint, this number of seconds records a renewal: the lease has its full time again.
+const RENEWED: u64 = 0;
 
 /// The times of the leases, and the requests about them.
 pub(in crate::node) struct Leases {
@@ -47,8 +52,8 @@ pub(in crate::node) struct Leases {
     timer: Option<Mono>,
     revocations: Revocations,
     reused: ReusedLeases,
-    /// Whether this cluster ends leases in the present phase of its move; `None` without a move.
-    in_move: Option<bool>,
+    /// Whether this cluster ends leases. It does, except in some phases of a move.
+    ends_leases: bool,
 }
 
 /// Whether further expired leases may be revoked.
@@ -78,7 +83,7 @@ impl Leases {
             timer: None,
             revocations: Revocations::AllowedFrom(Mono::ZERO),
             reused: ReusedLeases::default(),
-            in_move: None,
+            ends_leases: true,
         }
     }
 
@@ -199,15 +204,13 @@ impl Leases {
 
         let time = if renew { self.lessor.renew(lease, cx.now) } else { self.lessor.time(lease, cx.now) };
         let must_record = time.is_some() && self.lessor.has_unrecorded_renewal(lease);
-        if must_record && self.lessor.propose_renewal(lease) {
-            consensus.propose_internal(RaftRequest::Renew(lease), Change::LeaseCheckpoint(vec![(lease, 0)]));
+        if must_record {
+            self.record_renewal(consensus, lease);
         }
         let awaits_revocation = time.is_none() && self.lessor.contains(lease);
         if must_record || awaits_revocation {
             self.awaiting_entry.insert(request, since);
-            if !fx.timers.request {
-                fx.arm_request_timer(cx, self.oldest().into_iter().chain(consensus.reads.oldest()).min());
-            }
+            self.ensure_request_timer(cx, consensus, fx);
             return self.arm_timer(cx, fx);
         }
 
@@ -219,6 +222,23 @@ impl Leases {
             fx.send(from, Message::LeaseAnswer { boot, id, lease, time });
         } else if self.requests.remove(&id).is_some() {
             fx.reply(id, Reply::Lease(time));
+        }
+    }
+
+    /// Proposes the entry for a renewal after a checkpoint, unless it is proposed already.
+    fn record_renewal(&mut self, consensus: &mut Consensus, lease: LeaseId) {
+        let is_first = self.lessor.propose_renewal(lease);
+        if is_first {
+            let change = Change::LeaseCheckpoint(vec![(lease, RENEWED)]);
+            consensus.propose_internal(RaftRequest::Renew(lease), change);
+        }
+    }
+
+    /// Arms the timer at which the oldest waiting request times out, unless it is armed.
+    fn ensure_request_timer(&self, cx: &Context<'_>, consensus: &Consensus, fx: &mut Fx<'_, '_>) {
+        if !fx.timers.request {
+            let oldest = self.oldest().into_iter().chain(consensus.reads.oldest()).min();
+            fx.arm_request_timer(cx, oldest);
         }
     }
 
@@ -271,7 +291,7 @@ impl Leases {
     /// Begins to keep the time of the leases, once this leader knows all of them, unless the other
     /// cluster of a move ends them.
     pub fn promote(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
-        if !self.lessor.leads() && self.in_move != Some(false) && consensus.leads_with_state() {
+        if !self.lessor.leads() && self.ends_leases && consensus.leads_with_state() {
             self.lessor.promote(cx.now);
             self.arm_timer(cx, fx);
             self.ask_leader_again(cx, consensus, fx);
@@ -287,7 +307,7 @@ impl Leases {
         ends_leases: bool,
         fx: &mut Fx<'_, '_>,
     ) {
-        self.in_move = Some(ends_leases);
+        self.ends_leases = ends_leases;
         self.step_down(cx, consensus, fx);
     }
 
@@ -392,6 +412,8 @@ impl Leases {
     /// Records for the next leader how much time is left of leases that were not renewed for long.
     fn checkpoint(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
         let mut due = self.lessor.due_checkpoints(cx.now, fx.config.lease_ends_max);
+        // A first checkpoint raises the format level, after which no member can go back to an older
+        // program. So it waits until the node has run for a while.
         let may_raise_level = consensus.level() > Level::FIRST
             || cx.now.since(self.started) >= fx.config.first_lease_checkpoint_after;
         if due.is_empty() || !may_raise_level || !consensus.may_write(Level::LEASE_CHECKPOINTS, fx) {
@@ -407,7 +429,7 @@ impl Leases {
             // An unapplied renewal may be of an earlier lease with this id. When it is applied, the
             // lessor would forget that this checkpoint is proposed.
             if let Change::LeaseCheckpoint(leases) = change {
-                due.retain(|(id, _)| !matches!(leases[..], [(renewed, 0)] if renewed == *id));
+                due.retain(|(id, _)| !matches!(leases[..], [(renewed, RENEWED)] if renewed == *id));
             }
         }
 
@@ -436,7 +458,10 @@ impl Leases {
             Revocations::AllowedFrom(at) => deadline.map(|deadline| deadline.max(at)),
             // Applied revocations end this wait, not the timer. It stays armed all the same,
             // because a late timer shows that the leader has stood still.
-            Revocations::FullSince(_) => deadline.max(Some(cx.now + fx.config.resend_after)),
+            Revocations::FullSince(_) => {
+                let soon = cx.now + fx.config.resend_after;
+                Some(deadline.map_or(soon, |deadline| deadline.max(soon)))
+            }
         };
         let next = [expiry, self.lessor.next_checkpoint()].into_iter().flatten().min();
         if self.timer == next {

@@ -10,9 +10,12 @@
 //! change, and all replicas accept or refuse the change by that. It checks once more before
 //! consensus gives up a voter.
 //!
+//! Replicas of all versions judge a change by the same rules. Where the leader wants another
+//! verdict, it steers them by adjusting the set of members that it reports as in touch.
+//!
 //! Damaged members need a sound one for their repair. So the last sound voter is not removed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use synod_machine::{Context, Mono, NodeId};
@@ -208,31 +211,17 @@ impl Members {
         inquiry: &Inquiry,
     ) -> Option<Observed> {
         let peers = consensus.raft.progress()?;
-        let is_hasty = config.flaws.silence_counts_as_absence;
-        let has_answered = |peer: &Progress| {
-            if is_hasty { is_in_touch(cx, config, peer) } else { peer.round >= inquiry.round && !peer.down }
-        };
-        let mut observed = Observed { in_touch: [consensus.me].into(), in_sync: [consensus.me].into() };
-        let last = consensus.raft.last_index().0;
-        for (id, peer) in peers.iter().filter(|(_, peer)| has_answered(peer)) {
-            observed.in_touch.insert(*id);
-            if peer.matched.0.saturating_mul(100) >= last.saturating_mul(IN_SYNC_PERCENT) {
-                observed.in_sync.insert(*id);
-            }
+        if config.flaws.silence_counts_as_absence {
+            // A planted bug: the leader does not wait for the round.
+            return Some(observed_among(consensus, peers, |peer| is_in_touch(cx, config, peer)));
         }
-        if is_hasty {
-            return Some(observed);
-        }
-
+        let has_answered = |peer: &Progress| peer.round >= inquiry.round && !peer.down;
+        let mut observed = observed_among(consensus, peers, has_answered);
         // A member is known once it has answered, or has been waited for long enough.
-        let election = config.raft.election_least;
-        let waited = cx.now.since(inquiry.since);
-        let is_absent = |peer: &Progress| {
-            let was_silent = inquiry.since.since(peer.heard) >= election;
-            let patience = if was_silent { config.resend_after } else { election * PATIENCE_ELECTIONS };
-            peer.down || waited >= patience.min(config.request_time / 2)
+        let is_known = |id: &NodeId| {
+            observed.in_touch.contains(id)
+                || peers.get(id).is_none_or(|peer| is_absent(cx, config, inquiry, peer))
         };
-        let is_known = |id: &NodeId| observed.in_touch.contains(id) || peers.get(id).is_none_or(is_absent);
 
         let voters = &self.listed.as_ref().unwrap_or(consensus.raft.configuration()).voters;
         let is_decided = match &inquiry.action {
@@ -240,7 +229,8 @@ impl Members {
                 // As in etcd, a majority must be in touch even if the new member votes and is down.
                 // The replicas of all versions demand that every voter is in touch, so with that
                 // majority the leader lists the rest too.
-                if voters.intersection(&observed.in_touch).count() > voters.len().div_ceil(2) {
+                let voters_afterwards = voters.len() + 1;
+                if voters.intersection(&observed.in_touch).count() > voters_afterwards / 2 {
                     observed.in_touch.extend(voters);
                     true
                 } else {
@@ -261,6 +251,33 @@ impl Members {
         };
         (is_decided && consensus.raft.is_established()).then_some(observed)
     }
+}
+
+/// An observation in which the leader is in touch, and each peer that `has_answered`.
+fn observed_among(
+    consensus: &Consensus,
+    peers: &BTreeMap<NodeId, Progress>,
+    has_answered: impl Fn(&Progress) -> bool,
+) -> Observed {
+    let mut observed = Observed { in_touch: [consensus.me].into(), in_sync: [consensus.me].into() };
+    let last = consensus.raft.last_index().0;
+    for (id, peer) in peers.iter().filter(|(_, peer)| has_answered(peer)) {
+        observed.in_touch.insert(*id);
+        if peer.matched.0.saturating_mul(100) >= last.saturating_mul(IN_SYNC_PERCENT) {
+            observed.in_sync.insert(*id);
+        }
+    }
+    observed
+}
+
+/// Whether an inquiry stops waiting for a peer that has not answered. A peer that had been silent
+/// for an election timeout when the change arrived gets only the time until the round is repeated.
+fn is_absent(cx: &Context<'_>, config: &GroupConfig, inquiry: &Inquiry, peer: &Progress) -> bool {
+    let election = config.raft.election_least;
+    let was_silent = inquiry.since.since(peer.heard) >= election;
+    let patience = if was_silent { config.resend_after } else { election * PATIENCE_ELECTIONS };
+    let waited = cx.now.since(inquiry.since);
+    peer.down || waited >= patience.min(config.request_time / 2)
 }
 
 /// Whether a member is sound, and all others that are in touch are damaged or stalled.

@@ -13,6 +13,11 @@
 //! - [`log_repair`]: without a leader, the peers supply the entries that a damaged log has lost;
 //! - the [detector](crate::detector) sees the inputs of Raft, and sets its times.
 //!
+//! A pending change can wait for two reasons before it is sent. It is *held back* while the earlier
+//! ones fill the *window*, the bytes that may be under way (`advance_window`). In a divided
+//! keyspace it is *held* while the replicas of its shards are too far behind (`release_waiting`).
+//! Its *sequence* number is the id of its request.
+//!
 //! The number of pending requests is limited ([`GroupConfig`](super::GroupConfig)); further ones
 //! are refused at once. Each is answered within its time limit. Messages may get lost: one that
 //! reaches the wrong node is dropped, and its sender sends it again.
@@ -89,7 +94,8 @@ impl Group {
 
     /// Starts the group, with the writes that are in the log.
     pub fn start(&mut self, cx: &Context<'_>, boot: u64, saved: Vec<raft::Write>, fx: &mut Fx<'_, '_>) {
-        // A member that has lost data has also forgotten its boot numbers (`recovery.rs`).
+        // A member that has lost data has also forgotten its boot numbers (`recovery.rs`). It uses
+        // 0 until `finish_recovery`.
         let boot = if self.recovery.is_under_way() { 0 } else { boot };
         self.consensus.boot = boot;
         self.leases.started = cx.now;
@@ -114,6 +120,7 @@ impl Group {
 
         self.recovery.finish();
         self.consensus.boot = boot;
+        // As at the start, this passes the boot number to the replica.
         fx.work(Job::Apply { boot, entries: Vec::new() });
         self.consensus.repeat_role();
         self.run_raft(cx, fx);
@@ -124,8 +131,8 @@ impl Group {
     pub fn begin_step(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         // A leader without followers has no heartbeats. If its lease timer is late, it may have
         // stood still since its last step.
-        let election = fx.config.raft.election_least;
-        let is_late = self.leases.timer().is_some_and(|due| cx.now.since(due) >= election);
+        let election_timeout = fx.config.raft.election_least;
+        let is_late = self.leases.timer().is_some_and(|due| cx.now.since(due) >= election_timeout);
         let overdue = match self.consensus.raft.overdue(cx.now) {
             Some(overdue) => overdue,
             // The detector caps this at the time since the last step.
@@ -134,7 +141,7 @@ impl Group {
         };
 
         let stood_still = self.detector.begin_step(cx.now, overdue);
-        if stood_still >= election {
+        if stood_still >= election_timeout {
             self.leases.postpone(cx, stood_still, fx);
         }
     }
@@ -156,7 +163,8 @@ impl Group {
         self.arm_request_timer(cx, fx);
     }
 
-    /// Handles a message of a peer.
+    /// Handles a message of a peer. The arms that return early need no `run_raft` at the end: a
+    /// probe is only for the detector, and `step_raft` runs Raft itself.
     pub fn receive(&mut self, cx: &Context<'_>, from: NodeId, message: Message, fx: &mut Fx<'_, '_>) {
         let Group { consensus, leases, .. } = self;
         match message {
@@ -229,7 +237,8 @@ impl Group {
                 self.members.votes.away.clone_from(&status.away);
                 self.detector.away.clone_from(&status.away);
                 // The first status starts the ticks.
-                if shards.take_status(consensus, *status) {
+                let is_first = shards.take_status(consensus, *status);
+                if is_first {
                     self.tick(cx, fx);
                 }
                 self.release_waiting(cx, fx);
@@ -239,6 +248,7 @@ impl Group {
                 shards.silent_for = Duration::ZERO;
                 fx.send(to, Message::Shards(messages));
             }
+            // Only a leader that has committed an entry of its term proposes these changes.
             Done::ShardChange(_) if consensus.established.is_none() => {}
             Done::ShardChange(ShardChange::Intend(_)) if !shards::may_count_down(consensus, fx) => {}
             Done::ShardChange(change) => {
@@ -388,10 +398,10 @@ impl Group {
     /// lost too many replicas meanwhile.
     fn release_waiting(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         let shards = &self.shards;
-        let first = self.next_entry();
+        let first_entry = self.next_entry();
         // Each released change takes one entry, which brings the next one closer to the limits of
         // its shards.
-        let mut entry = first;
+        let mut entry = first_entry;
         let mut refused = Vec::new();
         self.proposals.pending.release(|sequence, envelope| {
             let change = Envelope::decode(envelope.clone()).expect("this node has encoded it").change;
@@ -409,11 +419,14 @@ impl Group {
             self.proposals.pending.remove(sequence);
             fx.reply(RequestId(sequence), Reply::ShardError(error));
         }
-        if entry > first {
+        let has_released_any = entry > first_entry;
+        if has_released_any {
             self.send_proposals(cx, None, fx);
         }
     }
 
+    /// Sends the changes that are due. With `resend_after`, those that were sent at least that long
+    /// ago are due again.
     fn send_proposals(&mut self, cx: &Context<'_>, resend_after: Option<Duration>, fx: &mut Fx<'_, '_>) {
         self.proposals.send(cx, &mut self.consensus, &mut self.members, resend_after, fx);
     }

@@ -3,6 +3,10 @@
 //! Only the oldest are sent: those that begin within a *window* of bytes. The others are *held
 //! back* until there is room. A proposal can also be *held*, in a divided keyspace, while the
 //! replicas of its shards are too far behind. It is then not sent, and takes no room in the window.
+//!
+//! A proposal may be sent several times, and two facts are kept about its copies. `sent` describes
+//! the last one, and decides when the next is due; a refusal clears it. `may_take_effect` is set by
+//! `mark_sent`, and is never cleared. Only a proposal without it may be given up as refused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,6 +55,16 @@ struct Pending {
     may_take_effect: bool,
     /// Whether it waits for the replicas of its shards.
     is_held: bool,
+}
+
+/// A proposal with its position, if all pending envelopes are laid end to end in their order.
+struct Positioned<'a> {
+    sequence: u64,
+    pending: &'a Pending,
+    /// The bytes of all earlier envelopes.
+    start: usize,
+    /// Those bytes and its own.
+    end: usize,
 }
 
 /// A sent copy of a proposal.
@@ -156,6 +170,7 @@ impl PendingProposals {
             }
         }
 
+        // All bytes that are neither in the window nor held lie beyond the window.
         self.has_held_back = bytes + self.held.bytes < self.bytes;
         due
     }
@@ -167,31 +182,28 @@ impl PendingProposals {
 
     /// The bytes of the proposals in the window.
     pub fn bytes_within(&self, window_bytes: usize) -> usize {
-        self.ends().map(|(.., end)| end).find(|end| *end >= window_bytes).unwrap_or(self.bytes)
+        self.positions().map(|it| it.end).find(|end| *end >= window_bytes).unwrap_or(self.bytes)
     }
 
     /// Removes the proposals that have been pending for `limit` and were never sent, if they are
     /// held or beyond the window. Returns their sequence numbers.
     pub fn shed(&mut self, window_bytes: usize, now: Mono, limit: Duration) -> Vec<u64> {
-        let old = self.ends().take_while(|(_, pending, _)| now.since(pending.since) >= limit);
-        let held_back = old.filter(|(_, pending, end)| {
-            let start = end - pending.envelope.len();
-            let has_never_left = pending.sent.is_none() && !pending.may_take_effect;
-            (pending.is_held || start >= window_bytes) && has_never_left
-        });
-        let shed: Vec<u64> = held_back.map(|(sequence, ..)| sequence).collect();
+        let old = self.positions().take_while(|it| now.since(it.pending.since) >= limit);
+        let waiting = old.filter(|it| it.pending.is_held || it.start >= window_bytes);
+        let unsent = waiting.filter(|it| it.pending.sent.is_none() && !it.pending.may_take_effect);
+        let shed: Vec<u64> = unsent.map(|it| it.sequence).collect();
         for sequence in &shed {
             self.remove(*sequence);
         }
         shed
     }
 
-    /// The proposals in order, each with its sequence number and the total bytes up to its end.
-    /// Held ones count too.
-    fn ends(&self) -> impl Iterator<Item = (u64, &Pending, usize)> {
-        self.pending.iter().scan(0, |end, (sequence, pending)| {
+    /// The proposals in order, with their positions. Held ones count too.
+    fn positions(&self) -> impl Iterator<Item = Positioned<'_>> {
+        self.pending.iter().scan(0, |end: &mut usize, (sequence, pending)| {
+            let start = *end;
             *end += pending.envelope.len();
-            Some((*sequence, pending, *end))
+            Some(Positioned { sequence: *sequence, pending, start, end: *end })
         })
     }
 

@@ -7,6 +7,9 @@
 //!
 //! A node sends only the oldest proposals, up to a *window* of bytes (`pending_proposals.rs`). This
 //! file also has the leader's side, which checks what other nodes forward.
+//!
+//! A change travels in an *envelope*, which gives it a *name*: its origin, that node's boot number
+//! and a sequence number. The envelope's *floor* is the origin's lowest pending sequence number.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -142,8 +145,10 @@ impl Proposals {
         let resend_after = if leads { None } else { resend_after };
         let window_bytes = fx.config.window_bytes(leads);
         let mut due = self.pending.due(leader, consensus.term, cx.now, resend_after, window_bytes);
+        // Each envelope is put into a form that all members read, and stays only if it can go now.
         due.retain_mut(|(sequence, envelope)| {
-            // A member with an older program may have joined since it was accepted.
+            // A member with an older program may have joined since the change was accepted. If no
+            // form suits it, the proposal is not given up, and is due again at the next call.
             let Some(readable) = consensus.readable_form(std::mem::take(envelope), fx) else {
                 self.pending.refused(*sequence, false);
                 return false;
@@ -151,8 +156,8 @@ impl Proposals {
             *envelope = readable;
             // A change of the members first waits for a round of heartbeats, and `members` then
             // proposes it.
-            let is_held_back = leads && members.inquire(cx, consensus, envelope, fx);
-            !is_held_back
+            let awaits_heartbeats = leads && members.inquire(cx, consensus, envelope, fx);
+            !awaits_heartbeats
         });
         if due.is_empty() {
             return;
@@ -168,10 +173,12 @@ impl Proposals {
     }
 
     /// How long a forwarded change is waited for before it is sent again. Many bytes take longer,
-    /// and their copies would slow the link down further.
+    /// and their copies would slow the link down further. So the configured wait counts once for
+    /// each full message in the window, up to half of a request's time, but at least once.
     pub fn resend_after(&self, config: &GroupConfig) -> Duration {
         let GroupConfig { resend_after, request_time, forward_bytes_max, .. } = *config;
-        let under_way = self.pending.bytes_within(config.window_bytes(false));
+        let leads = false;
+        let under_way = self.pending.bytes_within(config.window_bytes(leads));
         let messages = u32::try_from(under_way / forward_bytes_max.max(1)).unwrap_or(u32::MAX);
         resend_after.saturating_mul(messages).min(request_time / 2).max(resend_after)
     }
@@ -238,8 +245,8 @@ impl Proposals {
                 fx.note("forwarded copy of what is under way", 1);
                 continue;
             }
-            let is_held_back = members.inquire(cx, consensus, &bytes, fx);
-            if !is_held_back {
+            let awaits_heartbeats = members.inquire(cx, consensus, &bytes, fx);
+            if !awaits_heartbeats {
                 names.push(envelope.name());
                 taken.push(bytes);
             }

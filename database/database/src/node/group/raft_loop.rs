@@ -161,8 +161,9 @@ impl Group {
         }
     }
 
-    /// Follows a change of Raft's role, term or leader, and decides which leader clients are told
-    /// of.
+    /// Follows a change of Raft's role, term or leader. The fields of `consensus` with these names
+    /// have the earlier values. Its `leader` is the one that clients are told of, which may differ
+    /// from Raft's.
     fn handle_role(
         &mut self,
         cx: &Context<'_>,
@@ -171,29 +172,18 @@ impl Group {
         raft_leader: Option<NodeId>,
         fx: &mut Fx<'_, '_>,
     ) {
-        let consensus = &mut self.consensus;
+        let consensus = &self.consensus;
         assert!(term >= consensus.term, "expected at least {}, found {term}", consensus.term);
         self.detector.follow_role(cx.now, &consensus.raft, (role, consensus.leader));
 
-        // An early suspicion may be false, and a true one brings a new leader soon. So clients lose
-        // their leader only after an election timeout, or with the term.
-        let led = consensus.role == Role::Leader;
-        let is_early = consensus.raft.leader_silence(cx.now) < fx.config.raft.election_least;
-        let is_suspected = is_early && term == consensus.term && role != Role::Leader && !led;
-        let mut leader = raft_leader;
-        if leader.is_none() && is_suspected {
-            leader = consensus.leader;
-        }
-        // A member that recovers tells its clients of no leader, unless it leads itself.
-        if self.recovery.is_under_way() && leader != Some(consensus.me) {
-            leader = None;
-        }
-
+        let leader = self.leader_for_clients(cx, role, term, raft_leader, fx);
+        let consensus = &mut self.consensus;
+        let was_leader = consensus.role == Role::Leader;
         let has_changed = leader != consensus.leader || term != consensus.term;
         consensus.role = role;
         consensus.term = term;
         consensus.leader = leader;
-        if led && (role != Role::Leader || has_changed) {
+        if was_leader && (role != Role::Leader || has_changed) {
             consensus.established = None;
             self.proposals.step_down();
             self.members.step_down();
@@ -209,6 +199,33 @@ impl Group {
             self.consensus.request_read_index(fx);
             self.leases.ask_leader_again(cx, &mut self.consensus, fx);
         }
+    }
+
+    /// The leader that clients are told of after Raft has reported this role, term and leader.
+    /// `consensus` must still have the earlier ones.
+    fn leader_for_clients(
+        &self,
+        cx: &Context<'_>,
+        role: Role,
+        term: Term,
+        raft_leader: Option<NodeId>,
+        fx: &Fx<'_, '_>,
+    ) -> Option<NodeId> {
+        let consensus = &self.consensus;
+        // A follower may suspect its leader before an election timeout has passed. Such a suspicion
+        // may be false, and a true one brings a new leader soon. So clients lose their leader only
+        // after an election timeout, or with the term.
+        let is_early = consensus.raft.leader_silence(cx.now) < fx.config.raft.election_least;
+        let is_or_was_leader = role == Role::Leader || consensus.role == Role::Leader;
+        let is_only_suspected =
+            raft_leader.is_none() && is_early && term == consensus.term && !is_or_was_leader;
+        let leader = if is_only_suspected { consensus.leader } else { raft_leader };
+
+        // A member that recovers tells its clients of no leader, unless it leads itself.
+        if self.recovery.is_under_way() && leader != Some(consensus.me) {
+            return None;
+        }
+        leader
     }
 
     fn handle_raft_reply(

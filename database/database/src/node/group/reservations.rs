@@ -100,20 +100,19 @@ impl Reservations {
         let mut dropped = Vec::new();
         // Without a reservation, a batch is decoded only if it may have a decision, whose format
         // level is `SHARDS`, or a transaction that needs one.
-        let matters = |bytes: &Bytes| {
+        let may_concern_decision = |bytes: &Bytes| {
             Envelope::peek_level(bytes) == Level::SHARDS || (status.is_some() && !Envelope::is_put(bytes))
         };
-        let needs_check = !self.held.is_empty() || batch.iter().any(matters);
+        let needs_check = !self.held.is_empty() || batch.iter().any(may_concern_decision);
         if !needs_check || consensus.raft.role() != Role::Leader {
             return dropped;
         }
         // The proposals of this batch that go into the log, where they will precede the present
         // one.
-        let mut taken: Vec<Envelope> = Vec::new();
+        let mut admitted: Vec<Envelope> = Vec::new();
         for mut bytes in std::mem::take(batch) {
             let mut envelope = Envelope::decode(bytes.clone()).expect("a proposal is an envelope");
             let name = envelope.name();
-            let waited = self.waiting_since.get(&name).map_or(Duration::ZERO, |since| cx.now.since(*since));
             if self.must_wait(&envelope) {
                 if !Envelope::is_put(&bytes) {
                     self.waiting_since.entry(name).or_insert(cx.now);
@@ -121,8 +120,7 @@ impl Reservations {
                 if envelope.origin == consensus.me {
                     self.defer_own(pending, envelope.sequence, bytes);
                 } else if self.has_room_for_forwarded(fx.config) {
-                    self.forwarded_bytes += bytes.len();
-                    self.deferred.push(bytes);
+                    self.defer_forwarded(bytes);
                 } else {
                     fx.note("forwarded change without room to wait", 1);
                     dropped.push(name);
@@ -131,30 +129,18 @@ impl Reservations {
             }
 
             if let Change::Decided(caller, decided) = &mut envelope.change {
-                if is_current(&consensus.raft, status, name, caller, decided, &taken) {
+                if is_current(&consensus.raft, status, name, caller, decided, &admitted) {
                     self.release(consensus, name);
                 } else {
                     fx.note("decision outdated", 1);
-                    // An outdated decision shows that its origin is still at work. So it may
-                    // reserve until the whole time limit is over, not only half of it.
-                    if waited < fx.config.request_time {
-                        self.reserve(Reservation {
-                            name,
-                            caller: caller.clone(),
-                            decided: decided.clone(),
-                            since: cx.now,
-                            until: cx.now + self.time_for_next_attempt(cx.now, name, fx.config),
-                        });
-                    }
+                    self.reserve_for_next_attempt(cx.now, name, caller, decided, fx.config);
                     decided.is_outdated = true;
                     bytes = envelope.encode();
                 }
-            } else if waited < fx.config.request_time / 2
-                && let Some(reservation) = reservation_for(cx, status, &envelope)
-            {
-                self.reserve(reservation);
+            } else {
+                self.reserve_for_first_attempt(cx, status, &envelope, fx.config);
             }
-            taken.push(envelope);
+            admitted.push(envelope);
             batch.push(bytes);
         }
         dropped
@@ -175,6 +161,48 @@ impl Reservations {
     /// Ends the reservation of an operation, if it has one.
     pub fn release(&mut self, consensus: &mut Consensus, name: ChangeName) {
         self.end(consensus, |reservation| reservation.name == name);
+    }
+
+    /// Reserves the keys of a bare transaction that needs a decision, unless it has waited for half
+    /// the time limit of a request.
+    fn reserve_for_first_attempt(
+        &mut self,
+        cx: &Context<'_>,
+        status: Option<&ShardStatus>,
+        envelope: &Envelope,
+        config: &GroupConfig,
+    ) {
+        if self.time_waited(cx.now, envelope.name()) < config.request_time / 2
+            && let Some(reservation) = reservation_for(cx, status, envelope)
+        {
+            self.reserve(reservation);
+        }
+    }
+
+    /// Reserves the keys of an outdated decision. That shows that its origin is still at work, so
+    /// it may reserve until the whole time limit is over, not only half of it.
+    fn reserve_for_next_attempt(
+        &mut self,
+        now: Mono,
+        name: ChangeName,
+        caller: &Caller,
+        decided: &Decided,
+        config: &GroupConfig,
+    ) {
+        if self.time_waited(now, name) < config.request_time {
+            self.reserve(Reservation {
+                name,
+                caller: caller.clone(),
+                decided: Box::new(decided.clone()),
+                since: now,
+                until: now + self.time_for_next_attempt(now, name, config),
+            });
+        }
+    }
+
+    /// The time since a proposal first had to wait; zero if no such time is remembered.
+    fn time_waited(&self, now: Mono, name: ChangeName) -> Duration {
+        self.waiting_since.get(&name).map_or(Duration::ZERO, |since| now.since(*since))
     }
 
     fn has_room_for_forwarded(&self, config: &GroupConfig) -> bool {
@@ -231,6 +259,11 @@ impl Reservations {
         }
     }
 
+    fn defer_forwarded(&mut self, bytes: Bytes) {
+        self.forwarded_bytes += bytes.len();
+        self.deferred.push(bytes);
+    }
+
     fn reserve(&mut self, reservation: Reservation) {
         match self.held.iter().position(|other| other.name == reservation.name) {
             Some(place) => self.held[place] = reservation,
@@ -273,6 +306,7 @@ fn reservation_for(
     // `starts` has the first key of each shard, so this is the rank of the shard after the one that
     // has the key.
     let next_rank = |key: &Bytes| status.starts.partition_point(|start| start <= key);
+    // A quick test for single keys: the first key sets this rank, and all others must have it too.
     let mut first = None;
     let has_keys_of_one_shard = operation.all_keys(&mut |key| {
         let rank = next_rank(key);

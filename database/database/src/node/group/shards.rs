@@ -109,7 +109,8 @@ impl Shards {
         let Some(status) = &self.status else { return };
         self.silent_for += status.tick;
 
-        // True at the first tick of each interval of reports.
+        // True at the first tick of each interval of reports. With ticks of 200 ms and an interval
+        // of 500 ms, that is after 600 ms of silence, 1,000 ms, 1,600 ms, and so on.
         let is_due =
             self.silent_for.as_millis() % status.report_every.as_millis().max(1) < status.tick.as_millis();
         let is_busy = (status.report_every * 2..BUSY_FOR_MAX).contains(&self.silent_for);
@@ -147,14 +148,15 @@ impl Shards {
         let Some(status) = &self.status else { return };
 
         // All chunks of a transfer name the same end, although the base may have moved meanwhile.
-        let begun = match raft.progress().and_then(|peers| peers.get(peer)).map(|peer| &peer.mode) {
+        let end_of_transfer = match raft.progress().and_then(|peers| peers.get(peer)).map(|peer| &peer.mode) {
             Some(Mode::Snapshot(transfer)) => transfer.point.clone(),
             _ => None,
         };
-        let end = begun.unwrap_or_else(|| raft.log().base_meta());
-        // A snapshot from before the division has all keys, and keeps its own end. Nor is an end
-        // ever moved forward.
-        if point.index >= status.divided.max(end.index) {
+        let end = end_of_transfer.unwrap_or_else(|| raft.log().base_meta());
+        // A snapshot from before the division has all keys, and keeps its own end.
+        let has_all_keys = point.index < status.divided;
+        let would_move_forward = point.index < end.index;
+        if !has_all_keys && !would_move_forward {
             *point = end;
         }
     }
@@ -169,6 +171,7 @@ impl Shards {
     ) -> bool {
         let MembershipAction::Remove(member) = action else { return true };
         let Some(status) = &self.status else { return true };
+        // Whether the member is no replica of a shard, or another complete one has answered.
         let has_successor = |holders: &Holders| {
             !holders.replicas.contains(member)
                 || holders.complete.intersection(&observed.in_touch).any(|other| other != member)

@@ -2,6 +2,11 @@
 //! silent members, and free ones. In a divided keyspace, whose members report their zones, it also
 //! spreads the votes over the zones, and moves the votes of members that are announced as away.
 //!
+//! A vote moves in two steps. First an entry of the log changes the replicated *list* of members.
+//! Then Raft's configuration follows the list. So `listed` is the configuration that the list asks
+//! for, and `configured` is the one that Raft has. A vote is *free* while fewer than `VOTERS_MAX`
+//! members vote. A move from `None` gives out a free vote, and a move to `None` frees one.
+//!
 //! A new leader counts silence from its election, because it cannot know whom the last one heard.
 //! So it may replace a voter late, but never early. One vote moves at a time, and each move names
 //! the version of the list that it was decided on.
@@ -85,8 +90,7 @@ impl Votes {
         consensus.propose_internal(RaftRequest::Untracked, Change::Votes(Caller::Member, change));
     }
 
-    /// The move of a vote that is due, if any. `listed` is the configuration that the list of
-    /// members asks for.
+    /// The move of a vote that is due, if any. The cases are tried in the order of their urgency.
     fn due_move(
         &self,
         cx: &Context<'_>,
@@ -100,14 +104,14 @@ impl Votes {
         let silence = |peer: &Progress| cx.now.since(peer.heard);
         // The leader is not among its peers, so it never takes its own vote.
         let mut voters = listed.voters.iter().filter_map(|id| Some((*id, peers.get(id)?)));
-        let election = config.raft.election_most;
+        let election_timeout = config.raft.election_most;
 
         if listed != configured {
             // Consensus has not reached the list yet, and gives no vote to a member that lags. So a
             // member that has failed right after it was chosen would hold up all further changes of
             // the members. Its vote moves on, or becomes free.
-            let (failed, _) =
-                voters.find(|(id, peer)| configured.learners.contains(id) && silence(peer) >= election)?;
+            let (failed, _) = voters
+                .find(|(id, peer)| configured.learners.contains(id) && silence(peer) >= election_timeout)?;
             return Some(VoteChange::Move {
                 version,
                 from: Some(failed),
@@ -121,8 +125,8 @@ impl Votes {
             return move_from(None);
         }
 
-        let limit = self.config.replace_after.max(election);
-        let silent = voters.clone().filter(|(_, peer)| silence(peer) >= limit);
+        let silence_max = self.config.replace_after.max(election_timeout);
+        let silent = voters.clone().filter(|(_, peer)| silence(peer) >= silence_max);
         if let Some((voter, _)) = silent.min_by_key(|(_, peer)| peer.heard) {
             return move_from(Some(voter));
         }
@@ -175,9 +179,12 @@ impl Votes {
         let peers = consensus.raft.progress()?;
         let observers = self.observers.iter().filter_map(|id| Some((*id, peers.get(id)?)));
         if self.config.ignores_log {
+            // This is a planted bug, which only tests switch on.
             return observers.min_by_key(|(_, peer)| peer.matched).map(|(id, _)| id);
         }
 
+        // The observer must be close to the end of the log. It must also have the entry of the
+        // present list, and the one with which this leader was established.
         let established = consensus.established?;
         let recent = consensus.raft.last_index().0.saturating_sub(config.raft.promotion_lag_entries_max);
         let needed = Index(recent).max(self.version).max(established);

@@ -19,9 +19,18 @@
 //!    [recovers](crate::guard). Damaged members do that in the order of their ids. With shards,
 //!    two rounds of questions must show that sound members hold all its keys.
 //!
-//! A *round* asks each of the store's questions once.
+//! # How the parts fit together
+//! Work that meets damage waits in the host's *impairment*: entries are *stalled*, and the upkeep
+//! (sweeps and counts) and the watches are paused. `resume` tries that work again, with a
+//! *tolerance* that says how far it may do without the lost data. `Strict` allows nothing, and the
+//! higher ones serve rules 3 and 4.
 //!
-//! The node is told while the store is damaged, so that a leader hands over if that lasts.
+//! A *round* asks each of the store's questions once. A question that no member can answer is
+//! *postponed* to the next round, which begins after a pause.
+//!
+//! The replica calls `Repairs::step` after every job, and when it is idle. It has no timers, so it
+//! asks the node for a *tick*, a job at a later time. The node is also told while the store is
+//! damaged, so that a leader hands over if that lasts.
 
 // This file asks the questions. Its parts:
 // - `others`: the members that can help;
@@ -90,7 +99,7 @@ struct Questions {
     /// Whether another step is due at once.
     has_work: bool,
     /// Whether the node was last told that the store is damaged.
-    is_reported: bool,
+    is_damage_reported: bool,
     /// When the node will give the replica a job for the next step.
     tick_at: Option<Mono>,
     totals: Totals,
@@ -192,9 +201,9 @@ impl<K: Kv> Repairs<K> {
         if let Some(peer) = self.questions.sound_copy.peer.take() {
             self.replacement.begin(now, peer, host.applied());
         }
-        let replaced = self.replacement.successes;
+        let successes_before = self.replacement.successes;
         let fetch_at = self.replacement.step(now, host, applier, out);
-        if self.replacement.successes > replaced {
+        if self.replacement.successes > successes_before {
             // The open question and the answers so far were about the former store.
             self.questions.asked = None;
             self.questions.begin(host, out);
@@ -202,7 +211,7 @@ impl<K: Kv> Repairs<K> {
 
         let has_work = self.questions.step(now, fetch_at, host, applier, out);
         // The store has no damage, so the failed transfers no longer count.
-        if !self.questions.is_reported {
+        if !self.questions.is_damage_reported {
             self.replacement.failures = 0;
         }
         has_work
@@ -272,23 +281,27 @@ impl Questions {
         applier: &mut impl Applier<H>,
         out: &mut Output<Node>,
     ) -> bool {
-        if host.has_flaw(DamageFlaw::ReadsHideDamage) && !host.impairment().is_stalled() && !self.is_reported
+        if host.has_flaw(DamageFlaw::ReadsHideDamage)
+            && !host.impairment().is_stalled()
+            && !self.is_damage_reported
         {
             return false;
         }
         // Whether the engine has found damage that the store did not know of.
-        let is_news = expect_engine(host.store_mut().review_damage());
+        let has_new_damage = expect_engine(host.store_mut().review_damage());
         let impairment = host.impairment();
-        let is_impaired =
+        let has_waiting_work =
             impairment.stalled.is_some() || impairment.pauses_upkeep || impairment.pauses_watches;
-        if !is_news && !is_impaired && !self.is_reported && !host.store().is_damaged() {
+        let needs_step =
+            has_new_damage || has_waiting_work || self.is_damage_reported || host.store().is_damaged();
+        if !needs_step {
             return false;
         }
 
-        if is_news {
+        if has_new_damage {
             self.begin(host, out);
         }
-        applier.drop_incomplete_keys(host, is_news);
+        applier.drop_incomplete_keys(host, has_new_damage);
 
         // A tick that is due has been used up.
         self.tick_at = self.tick_at.filter(|at| now < *at);
@@ -296,15 +309,23 @@ impl Questions {
         let wake_at = next_step_at.into_iter().chain(fetch_at).min();
         record_lost_keys(host, out);
 
+        let is_damaged = self.conclude_step(host, out);
+        self.tell_node(now, is_damaged, wake_at, out);
+        self.has_work || host.may_sweep() || (has_waiting_work && host.may_catch_up())
+    }
+
+    /// Acts on the damage that a step has left, and ends the repair if there is none. Returns
+    /// whether the store still counts as damaged, which it also does while an entry waits.
+    fn conclude_step(&mut self, host: &mut impl Host, out: &mut Output<Node>) -> bool {
         let damage = host.store().damage();
-        // A hold on the sweep does not keep the history that the repair has given up.
+        // History that the repair has given up is swept even while there is a hold on the sweep.
         if damage.has_compacted_gap && host.store().is_sweep_due() {
             host.request_sweep();
         }
         host.impairment_mut().has_holes = damage.has_gaps || damage.has_bad_blocks;
 
         let is_damaged = !damage.is_none() || host.impairment().is_stalled();
-        let has_ended = self.is_reported && !is_damaged;
+        let has_ended = self.is_damage_reported && !is_damaged;
         if has_ended && host.point().configuration.members().count() == 1 {
             host.persist(out);
             out.done(Done::DamageEndedAlone);
@@ -314,17 +335,15 @@ impl Questions {
         if !is_damaged {
             self.end(host);
         }
-
-        self.tell_node(now, is_damaged, wake_at, out);
-        self.has_work || host.may_sweep() || (is_impaired && host.may_catch_up())
+        is_damaged
     }
 
     /// Tells the node if the store has become damaged or intact. Also asks it for a job at
     /// `wake_at`, unless an earlier one is due.
     fn tell_node(&mut self, now: Mono, is_damaged: bool, wake_at: Option<Mono>, out: &mut Output<Node>) {
         let new_tick = wake_at.filter(|at| self.tick_at.is_none_or(|tick| *at < tick));
-        if self.is_reported != is_damaged || new_tick.is_some() {
-            self.is_reported = is_damaged;
+        if self.is_damage_reported != is_damaged || new_tick.is_some() {
+            self.is_damage_reported = is_damaged;
             self.tick_at = new_tick.or(self.tick_at);
             out.done(Done::Damage { is_damaged, tick_in: new_tick.map(|at| at.since(now)) });
         }
@@ -352,7 +371,7 @@ impl Questions {
         *self = Questions {
             totals: self.totals,
             stuck_at: self.stuck_at,
-            is_reported: self.is_reported,
+            is_damage_reported: self.is_damage_reported,
             ..Questions::default()
         };
     }
@@ -430,7 +449,7 @@ impl Questions {
         }
 
         // The members are asked in the order of their ids, from the last helper on and wrapping
-        // around.
+        // around, since `false` sorts first. After the helper 3, that is 3, 4, 5, 1, 2.
         let untried = peers(host).filter(|peer| !asked.responses.contains_key(peer));
         if let Some(to) = untried.min_by_key(|peer| (*peer < self.helper, *peer)) {
             asked.awaited = Some(to);
@@ -487,14 +506,16 @@ fn resume<H: Host>(
 ) {
     host.impairment_mut().pauses_upkeep = false;
     host.impairment_mut().pauses_watches = false;
-    let Some(mut first) = host.impairment_mut().stalled.take() else { return };
-    first.retain(|entry| entry.index > host.applied());
-    // `first` keeps at most one entry.
-    let rest = first.split_off(first.len().min(1));
+    let Some(mut entries) = host.impairment_mut().stalled.take() else { return };
+    entries.retain(|entry| entry.index > host.applied());
+    let rest = entries.split_off(entries.len().min(1));
+    // This list has the first entry, or none if all are applied.
+    let first = entries;
     record_lost_keys(host, out);
+
     let entry = host.applied().next();
     let is_first_time = host.first_outcome(entry) == FirstOutcome::None;
-    let given_up = host.impairment().given_up;
+    let given_up_before = host.impairment().given_up;
     host.store_mut().set_tolerance(tolerance);
     applier.apply(host, first, out);
     host.store_mut().set_tolerance(Tolerance::Strict);
@@ -503,9 +524,10 @@ fn resume<H: Host>(
     assert!(applied <= entry, "expected {tolerance:?} to count only for {entry}, found {applied} applied");
 
     let is_refused = tolerance == Tolerance::Refusing && applied == entry;
-    if is_first_time && (is_refused || host.impairment().given_up > given_up) {
-        // The entry was refused, or has given up lost keys. A replay could not find this outcome in
-        // the log, so it must be durable before the replies leave, after this job.
+    let has_given_up_keys = host.impairment().given_up > given_up_before;
+    if is_first_time && (is_refused || has_given_up_keys) {
+        // Rule 5: a replay could not find this outcome in the log, so it must be durable before the
+        // replies leave, after this job.
         host.persist(out);
     }
 

@@ -11,10 +11,10 @@
 //!    to apply. So to the node it looks as if the entries up to there had been applied, and Raft
 //!    takes no part in this.
 //! 3. A snapshot that the leader sends comes first.
-//! 4. A node takes only a limited number of entries beyond the applied ones. If the snapshot is
-//!    further ahead, so is every later one. So one failed transfer uses up all attempts if its
-//!    snapshot is ahead, and no entry has come during its last wait. The member may then recover in
-//!    a new directory.
+//! 4. After several failed transfers, the member may recover in a new directory. One is enough if
+//!    its snapshot is *out of reach*: it is beyond the passed entries, and no entry has come during
+//!    the transfer's last wait. A node takes only a limited number of entries beyond the applied
+//!    ones, so every later snapshot would be out of reach too.
 //!
 //! A replacement needs no other damaged member, so two of them cannot wait for each other. It works
 //! only for a whole keyspace, because the snapshot of a divided one has no keys.
@@ -34,8 +34,8 @@ use crate::repair::message::{ChunkRequest, Repair, StoreChunk};
 
 /// The first wait for a chunk. It doubles, in case the link or the member is only slow.
 const CHUNK_TIME: Duration = Duration::from_secs(1);
-/// A transfer fails when this many requests for one chunk have been in vain.
-const REQUESTS_MAX: u32 = 5;
+/// A transfer fails when this many waits for one chunk have been in vain.
+const WAITS_MAX: u32 = 5;
 /// After so many failed transfers, the member may recover in a new directory.
 const FAILURES_MAX: u32 = 3;
 /// A sender drops its view after this time without a request. It is longer than all waits together.
@@ -61,21 +61,39 @@ struct Fetch {
     sender: NodeId,
     /// The request for the next chunk.
     request: ChunkRequest,
-    /// How often the request has been sent. Beyond [`REQUESTS_MAX`], the transfer has failed.
-    sent: u32,
-    /// When it is sent again.
+    /// The number of waits that have begun for this chunk. Each begins with the request, unless the
+    /// chunk is here already.
+    waits: u32,
+    /// When the next wait begins.
     due: Mono,
     /// The chunk that has come and is not installed yet. It stays here until the node has passed
     /// the snapshot's entry to the replica.
-    early: Option<StoreChunk>,
+    received: Option<StoreChunk>,
     /// The last entry that the node had passed when the present wait began.
     passed: Index,
 }
 
 impl Fetch {
-    /// Makes the present or the next step end the transfer as a failure.
+    /// Whether the last allowed wait is over.
+    fn has_failed(&self) -> bool {
+        self.waits > WAITS_MAX
+    }
+
+    /// Uses up all waits, so that the present or the next step ends the transfer as a failure.
     fn give_up(&mut self) {
-        self.sent = REQUESTS_MAX + 1;
+        self.waits = WAITS_MAX + 1;
+    }
+
+    /// Begins the next wait, of 1, 2, 4 and so on times [`CHUNK_TIME`]. It requests the chunk,
+    /// unless that is here or the transfer has failed.
+    fn begin_wait(&mut self, now: Mono, passed: Index, out: &mut Output<Node>) {
+        self.passed = passed;
+        self.due = now + CHUNK_TIME * (1 << self.waits);
+        self.waits += 1;
+        if self.received.is_none() && !self.has_failed() {
+            let message = RepairMessage(Repair::ChunkWanted(self.request.clone()));
+            out.done(Done::RepairMessage { to: self.sender, message });
+        }
     }
 }
 
@@ -108,7 +126,8 @@ impl<K: Kv> Replacement<K> {
         let is_leader_sending = self.leader_chunk_at.is_some_and(|at| now.since(at) < LEADER_TIME);
         if self.fetch.is_none() && !is_leader_sending {
             let request = ChunkRequest { snapshot: None, applied, cursor: Bytes::new() };
-            self.fetch = Some(Fetch { sender, request, sent: 0, due: now, early: None, passed: Index(0) });
+            self.fetch =
+                Some(Fetch { sender, request, waits: 0, due: now, received: None, passed: Index(0) });
         }
     }
 
@@ -176,9 +195,9 @@ impl<K: Kv> Replacement<K> {
             return;
         }
         match chunk {
-            Some(chunk) => fetch.early = Some(chunk),
+            Some(chunk) => fetch.received = Some(chunk),
             // The refusal of a repeated request says nothing against the chunk that is here.
-            None if fetch.early.is_some() => {}
+            None if fetch.received.is_some() => {}
             None => fetch.give_up(),
         }
     }
@@ -204,13 +223,13 @@ impl<K: Kv> Replacement<K> {
             return None;
         };
 
-        if let Some(chunk) = fetch.early.take_if(|chunk| chunk.point.index <= passed) {
+        if let Some(chunk) = fetch.received.take_if(|chunk| chunk.point.index <= passed) {
             let index = chunk.point.index;
             match applier.install(host, &fetch.request.cursor, chunk, out) {
                 Installation::Continues(cursor) => {
                     fetch.request.snapshot = Some(index);
                     fetch.request.cursor = cursor;
-                    fetch.sent = 0;
+                    fetch.waits = 0;
                     fetch.due = now;
                 }
                 Installation::Done => {
@@ -223,18 +242,12 @@ impl<K: Kv> Replacement<K> {
 
         // The case of rule 4: the chunk is here, but the node has passed no further entry during
         // the last wait.
-        let is_out_of_reach = fetch.early.is_some() && fetch.passed == passed;
+        let is_out_of_reach = fetch.received.is_some() && fetch.passed == passed;
         if fetch.due <= now {
-            fetch.passed = passed;
-            fetch.due = now + CHUNK_TIME * (1 << fetch.sent);
-            fetch.sent += 1;
-            if fetch.early.is_none() && fetch.sent <= REQUESTS_MAX {
-                let message = RepairMessage(Repair::ChunkWanted(fetch.request.clone()));
-                out.done(Done::RepairMessage { to: fetch.sender, message });
-            }
+            fetch.begin_wait(now, passed, out);
         }
 
-        if fetch.sent > REQUESTS_MAX {
+        if fetch.has_failed() {
             self.failures += if is_out_of_reach { FAILURES_MAX } else { 1 };
             applier.drop_incoming();
             return None;

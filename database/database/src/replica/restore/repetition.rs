@@ -1,5 +1,10 @@
 //! Repeats the [frames](Frame) of a continuous backup on top of a snapshot.
 //!
+//! A frame has two parts. Its *changes* are those of the revisions after `frame.after`, up to
+//! `frame.until`. Its *state*, the leases and users, comes from one view of a member, at the entry
+//! `frame.index` and the revision `frame.revision`, which may be later than the changes. `Founding`
+//! has the store and the users of the new cluster, and the keys that this member is to hold.
+//!
 //! The result depends only on the snapshot, the frames and the last revision, and not on the keys
 //! that a member holds. So all members of a new cluster get the same leases and users.
 
@@ -23,7 +28,7 @@ pub struct Repetition<'f, K: Kv> {
     index: u64,
     /// Leases that keys name but that their frame lacks, so that their time to live is a guess.
     /// Each has a revision by which it has ended, and is removed once the store gets there.
-    guessed: BTreeMap<LeaseId, Revision>,
+    guessed_leases: BTreeMap<LeaseId, Revision>,
     /// Whether the history is kept. Otherwise it is compacted before the changes of each frame are
     /// added.
     keeps_history: bool,
@@ -40,13 +45,18 @@ impl<'f, K: Kv> Repetition<'f, K> {
             founding.store.checkpoint_lease(id, None)?;
         }
         founding.store.flush()?;
-        Ok(Repetition { index: founding.index.0, founding, guessed: BTreeMap::new(), keeps_history: true })
+        Ok(Repetition {
+            index: founding.index.0,
+            founding,
+            guessed_leases: BTreeMap::new(),
+            keeps_history: true,
+        })
     }
 
     /// Announces that all history up to about `until` will be compacted. If it is compacted on the
     /// way, a change only has to replace its key. But the snapshot's history must be swept first,
     /// so that is done only if the revisions to add are at least half as many as those of that
-    /// history.
+    /// history: for a snapshot with the revisions 600 to 1,000, from an `until` of 1,200 on.
     pub fn expect_compaction(&mut self, until: Revision) {
         let revision = self.founding.store.revision();
         let compacted = self.founding.store.compacted();
@@ -107,9 +117,9 @@ impl<'f, K: Kv> Repetition<'f, K> {
                 continue;
             }
             let ttl = frame.leases.get(&id);
-            store.set_lease(id, Some(ttl.map_or(GUESSED_TTL, usable)))?;
+            store.set_lease(id, Some(ttl.map_or(GUESSED_TTL, ttl_or_guess)))?;
             if ttl.is_none() {
-                self.guessed.insert(id, frame.revision);
+                self.guessed_leases.insert(id, frame.revision);
             }
         }
 
@@ -136,8 +146,8 @@ impl<'f, K: Kv> Repetition<'f, K> {
                 ended.extend(all.filter(|id| !frame.leases.contains_key(id)));
             }
             for (id, ttl) in &frame.leases {
-                self.guessed.remove(id);
-                store.set_lease(*id, Some(usable(ttl)))?;
+                self.guessed_leases.remove(id);
+                store.set_lease(*id, Some(ttl_or_guess(ttl)))?;
             }
             if let Some((_, users)) = &frame.users {
                 *auth = AuthState::load(Some(users.clone()))?;
@@ -145,7 +155,7 @@ impl<'f, K: Kv> Repetition<'f, K> {
         }
 
         let revision = store.revision();
-        ended.extend(self.guessed.extract_if(.., |_, at| *at <= revision).map(|(id, _)| id));
+        ended.extend(self.guessed_leases.extract_if(.., |_, at| *at <= revision).map(|(id, _)| id));
         for id in ended {
             store.set_lease(id, None)?;
         }
@@ -169,6 +179,6 @@ impl<'f, K: Kv> Repetition<'f, K> {
 
 /// A lease's time to live, or a guess if it is unknown. A cluster that follows another one does not
 /// know the time of a new lease at once.
-fn usable(ttl: &i64) -> i64 {
+fn ttl_or_guess(ttl: &i64) -> i64 {
     if *ttl == UNKNOWN_TTL { GUESSED_TTL } else { *ttl }
 }

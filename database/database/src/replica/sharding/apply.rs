@@ -8,6 +8,9 @@
 //! permissions from its own keys. Such an entry has no effect while it is *bare*. Its origin reads
 //! the keys, and proposes it again with the decision (`decided.rs` at the root of the crate). The
 //! *path* of a decision says which branches of a transaction run.
+//!
+//! A *span* is a range of keys, and a *part* is the result of an operation within one span. The
+//! *rank* of a shard is its position in the map.
 
 use std::collections::BTreeSet;
 
@@ -20,6 +23,7 @@ use super::Sharding;
 use crate::ShardFlaw;
 use crate::auth::{AuthError, Caller};
 use crate::change::{Change, Envelope};
+use crate::decided::Decided;
 use crate::node::Reply;
 use crate::replica::base::Base;
 use crate::replica::batch::Batch;
@@ -27,6 +31,65 @@ use crate::replica::failure::Damaged;
 use crate::replica::state::State;
 use crate::session::INTERNAL;
 use crate::shard_map::{NO_KEYS, ShardMap};
+
+/// An operation in the log, with what its envelope says about it.
+#[derive(Clone, Copy)]
+struct Proposal<'e> {
+    envelope: &'e Envelope,
+    caller: &'e Caller,
+    operation: &'e Operation,
+    /// `None` if the entry has no decision.
+    decided: Option<&'e Decided>,
+    /// Its sequence number, if this node has proposed it since its start.
+    own_sequence: Option<u64>,
+}
+
+impl<'e> Proposal<'e> {
+    /// `None` if the envelope has no operation.
+    fn of<K: Kv>(state: &State<K>, envelope: &'e Envelope) -> Option<Self> {
+        let operation = envelope.change.operation()?;
+        let (caller, decided) = match &envelope.change {
+            Change::Decided(caller, decided) => (caller, Some(&**decided)),
+            Change::Guarded(caller, _) => (caller, None),
+            _ if envelope.origin == INTERNAL => (&Caller::Member, None),
+            _ => (&Caller::Nobody, None),
+        };
+        let is_own = envelope.origin == state.config.me && envelope.boot == state.boot;
+        let own_sequence = is_own.then_some(envelope.sequence);
+        Some(Proposal { envelope, caller, operation, decided, own_sequence })
+    }
+
+    fn is_repetition<K: Kv>(&self, state: &State<K>) -> bool {
+        let counts_again = self.decided.is_some() && state.has(ShardFlaw::LastDecisionCounts);
+        !state.sessions.is_new(self.envelope) && !counts_again
+    }
+
+    /// Checks that the caller may do the operation. This ignores the keys of leases.
+    fn check_permission<K: Kv>(&self, state: &State<K>) -> Result<(), AuthError> {
+        if self.decided.is_some() && state.has(ShardFlaw::DecisionKeepsPermission) {
+            return Ok(());
+        }
+        state.permits(self.caller, self.operation, &|_| Vec::new())
+    }
+
+    /// Checks the permission for the keys of leases, which is part of the decision.
+    fn check_lease_permission(&self) -> Result<(), AuthError> {
+        let is_denied = self.decided.is_some_and(|decided| decided.may_use_leases == Some(false));
+        if is_denied { Err(AuthError::Denied) } else { Ok(()) }
+    }
+
+    /// Records that the operation is refused, and tells its client if that waits at this node.
+    fn deny<K: Kv>(&self, state: &mut State<K>, error: AuthError, batch: &mut Batch) {
+        state.sessions.record(self.envelope);
+        state.tally.count(self.operation, None, 0);
+        if matches!(self.operation, Operation::Txn(_)) {
+            batch.denied.push(self.envelope.name());
+        }
+        if let Some(sequence) = self.own_sequence {
+            batch.replies.push((RequestId(sequence), Reply::Denied(error)));
+        }
+    }
+}
 
 /// This member's share of an operation.
 struct Share {
@@ -80,31 +143,19 @@ impl Sharding {
         envelope: Envelope,
         batch: &mut Batch,
     ) -> Result<(), Damaged> {
-        let (caller, decided) = match &envelope.change {
-            Change::Decided(caller, decided) => (caller, Some(decided)),
-            Change::Guarded(caller, _) => (caller, None),
-            _ if envelope.origin == INTERNAL => (&Caller::Member, None),
-            _ => (&Caller::Nobody, None),
-        };
-        let counts_again = decided.is_some() && base.state.has(ShardFlaw::LastDecisionCounts);
-        let Some(operation) = envelope.change.operation() else { return Ok(()) };
-        if !base.state.sessions.is_new(&envelope) && !counts_again {
+        let Some(proposal) = Proposal::of(&base.state, &envelope) else { return Ok(()) };
+        if proposal.is_repetition(&base.state) {
             return Ok(());
         }
-
-        let is_own = envelope.origin == base.state.config.me && envelope.boot == base.state.boot;
-        let own = is_own.then_some(envelope.sequence);
-        let keeps_permission = decided.is_some() && base.state.has(ShardFlaw::DecisionKeepsPermission);
-        // This check ignores the keys of leases. The permission for those is part of the decision.
-        let permitted =
-            if keeps_permission { Ok(()) } else { base.state.permits(caller, operation, &|_| Vec::new()) };
+        let Proposal { caller, operation, decided, own_sequence, .. } = proposal;
+        let permitted = proposal.check_permission(&base.state);
         if permitted.is_ok() {
             base.state.lease_spans.note(operation);
         }
 
         // The shortcut for another member's operation, if nobody needs a result from this member.
         if permitted.is_ok()
-            && own.is_none()
+            && own_sequence.is_none()
             && decided.is_none()
             && !base.state.needs_lease_check(caller, operation)
             && let Some(spans) = spans_without_results(&base.state, operation)
@@ -120,40 +171,31 @@ impl Sharding {
         // Without a current decision the entry has no effect, and its origin proposes it again.
         let decision = decided.map(|decided| &decided.decision);
         let ranks = ranks_of(&base.state.map, operation, decision);
-        let is_open = match decided {
+        let lacks_decision = match decided {
             Some(decided) => decided.is_outdated,
             None => needs_decision(&base.state, caller, operation, &ranks),
         };
-        if permitted.is_ok() && is_open {
-            if let Some(sequence) = own {
+        if permitted.is_ok() && lacks_decision {
+            if let Some(sequence) = own_sequence {
                 self.reads.begin_decision(&base.state, sequence, caller.clone(), operation.clone());
             }
             return Ok(());
         }
 
         // This entry settles the proposal. If it meets damage, it does so after the repair.
-        if let Some(sequence) = own {
+        if let Some(sequence) = own_sequence {
             batch.applied.sequences.push(sequence);
             self.reads.end_decision(sequence);
         }
-        let is_denied = decided.is_some_and(|decided| decided.may_use_leases == Some(false));
-        let lease_permission = if is_denied { Err(AuthError::Denied) } else { Ok(()) };
-        if let Err(error) = permitted.and(lease_permission) {
-            base.state.sessions.record(&envelope);
-            base.state.tally.count(operation, None, 0);
-            if matches!(operation, Operation::Txn(_)) {
-                batch.denied.push(envelope.name());
-            }
-            if let Some(sequence) = own {
-                batch.replies.push((RequestId(sequence), Reply::Denied(error)));
-            }
+        if let Err(error) = permitted.and(proposal.check_lease_permission()) {
+            proposal.deny(&mut base.state, error, batch);
             return Ok(());
         }
 
-        let Share { spans, lacked } = Share::of(&base.state, operation, ranks, is_own);
+        let Share { spans, lacked } = Share::of(&base.state, operation, ranks, own_sequence.is_some());
         let parts = self.apply_parts(base, index, operation, decision, &spans, batch)?;
         base.state.sessions.record(&envelope);
-        match own {
+        match own_sequence {
             Some(sequence) => {
                 let known = parts.map(|parts| spans.into_iter().zip(parts).collect());
                 self.results.gather(base, &mut self.calls, index, sequence, operation, known, &lacked, batch);

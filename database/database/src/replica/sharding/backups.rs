@@ -6,7 +6,10 @@
 //! one of these members fails, the first shard is fetched alone, from any of its replicas.
 //!
 //! All shards need the history since the same compacted revision. So every member is asked to hold
-//! its sweep there, for as long as pages are fetched.
+//! its sweep there (to *pin* that revision), for as long as pages are fetched.
+//!
+//! The driver's *cursor* says where a page begins: at a key while old versions are copied, and at a
+//! change afterwards. The *rank* of a shard is its place in the map, in the order of keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -67,17 +70,9 @@ impl Backups {
         compacted: Revision,
         until: Revision,
     ) {
-        let state = &base.state;
-        let is_pinned =
-            self.pinned.as_ref().is_some_and(|pinned| pinned.revision == compacted && state.now < pinned.due);
-        if !is_pinned {
-            let due = state.now + state.config.sharding.report_every;
-            self.pinned = Some(Pinned { revision: compacted, due });
-            for member in state.point.configuration.members() {
-                calls.send(&state.config, member, ShardMessage::Pin(compacted));
-            }
-        }
+        self.renew_pin(base, calls, compacted);
 
+        let state = &base.state;
         let rank = state.map.rank(&span.start);
         let first =
             Request::Copy { span: span.intersection(&state.map.span(rank)), cursor: cursor.clone(), until };
@@ -96,6 +91,21 @@ impl Backups {
         }
     }
 
+    /// Asks all members to pin the revision `compacted`, unless they were asked for it lately.
+    fn renew_pin<K: Kv>(&mut self, base: &Base<K>, calls: &mut Calls, compacted: Revision) {
+        let state = &base.state;
+        let is_pinned =
+            self.pinned.as_ref().is_some_and(|pinned| pinned.revision == compacted && state.now < pinned.due);
+        if is_pinned {
+            return;
+        }
+        let due = state.now + state.config.sharding.report_every;
+        self.pinned = Some(Pinned { revision: compacted, due });
+        for member in state.point.configuration.members() {
+            calls.send(&state.config, member, ShardMessage::Pin(compacted));
+        }
+    }
+
     /// Takes one member's part of a page, and answers the driver after the last one.
     pub(super) fn take_part<K: Kv>(
         &mut self,
@@ -108,6 +118,7 @@ impl Backups {
         let Some(mut gathering) = self.open.remove(&id) else { return };
         let page = if let Some(Response::Copy(page)) = response { Some(page) } else { None };
         let page = if gathering.awaited == 1 {
+            // The only part is the whole page, and need not be decoded.
             page
         } else {
             gathering.parts.push(page.and_then(|page| CopyPage::of(&page).ok()));
@@ -166,9 +177,12 @@ fn sources_of<K: Kv>(
         Some(_) => return None,
         None => ranks,
     };
+
+    // This shares the shards out among few members. It avoids none, and does not rotate its choice.
     let cover = reports.cover(state, needed.into_iter(), &BTreeSet::new(), 0);
-    let are_all_current = cover.shares.keys().all(|member| reports.is_current(state, *member));
-    (cover.others.is_empty() && are_all_current).then_some((span, cover.shares))
+    let has_each_a_source = cover.others.is_empty();
+    let do_all_know_parts = cover.shares.keys().all(|member| reports.is_current(state, *member));
+    (has_each_a_source && do_all_know_parts).then_some((span, cover.shares))
 }
 
 /// The reply for the driver, at a store of this revision.

@@ -9,6 +9,9 @@
 //! been copied. A new replica and a member that catches up after a snapshot differ only in their
 //! first cursor. If no replica has the changes since that cursor any more, the span is cleared and
 //! copied anew.
+//!
+//! Each copy has at most one open request for a page. `Copies::advance` begins copies, sends these
+//! requests and finishes the copies that are complete. `Copies::take_page` stores the answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -41,7 +44,7 @@ const UNPERSISTED_FACTOR_MAX: usize = 4;
 #[derive(Default)]
 pub(super) struct Copies {
     /// The number of the newest copy.
-    last: u64,
+    last_number: u64,
     /// The copies that are under way, by their numbers.
     open: BTreeMap<u64, ShardCopy>,
     /// Whether the map has been searched for shards to copy since the last event that could allow
@@ -60,17 +63,24 @@ struct ShardCopy {
     progress: CopyProgress,
     /// The member that gives the pages, for as long as it answers.
     source: Option<NodeId>,
-    /// The members that have failed since the last page. The value is true if the member can never
-    /// give the next page: it has compacted the history, or its page did not fit.
-    failed: BTreeMap<NodeId, bool>,
-    asked: Option<AskedPage>,
+    /// The members that have failed since the last page.
+    failed_sources: BTreeMap<NodeId, SourceFailure>,
+    asked_page: Option<AskedPage>,
     /// The first keys of the partial spans that are near their end: their last page has reached the
     /// revision that was requested.
-    near: BTreeSet<Bytes>,
+    spans_near_end: BTreeSet<Bytes>,
     /// The length of its last pause, in timeouts of a call.
-    pauses: u32,
+    pause_timeouts: u32,
     /// Whether the next request has to wait for a tick.
-    waits: bool,
+    awaits_tick: bool,
+}
+
+/// Whether a member that has failed to give a page may still give it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SourceFailure {
+    MayPass,
+    /// The member has compacted the history, or its page did not fit.
+    Permanent,
 }
 
 /// The open request of a copy.
@@ -107,7 +117,7 @@ impl Copies {
     pub fn end_pause(&mut self) -> Option<Vec<Entry>> {
         let pause = self.pause.take()?;
         if let Some(copy) = self.open.get_mut(&pause.copy) {
-            copy.near.clear();
+            copy.spans_near_end.clear();
         }
         Some(pause.entries)
     }
@@ -141,22 +151,28 @@ impl Copies {
             for number in numbers {
                 self.advance_copy(base, calls, number, out);
             }
-            // A pause ends when its copy is over or has to wait, or when it has lasted too long.
-            let ends_pause = self.pause.as_ref().is_some_and(|pause| {
-                self.open.get(&pause.copy).is_none_or(|copy| copy.waits)
-                    || pause.deadline < base.state.now
-                    || pause.entries.len() >= PAUSED_ENTRIES_MAX
-            });
-            if ends_pause || self.is_reviewed {
-                return ends_pause;
+            if self.must_end_pause(base.state.now) {
+                return true;
+            }
+            // A copy that has ended has reset this flag, because another one may take its place.
+            if self.is_reviewed {
+                return false;
             }
         }
+    }
+
+    /// A pause ends when its copy is over or has to wait, or when it has lasted too long.
+    fn must_end_pause(&self, now: Duration) -> bool {
+        let Some(pause) = &self.pause else { return false };
+        self.open.get(&pause.copy).is_none_or(|copy| copy.awaits_tick)
+            || pause.deadline < now
+            || pause.entries.len() >= PAUSED_ENTRIES_MAX
     }
 
     pub(super) fn tick(&mut self, config: &ShardingConfig) {
         self.debt = self.debt.saturating_sub(config.copy_bytes_per_tick());
         for copy in self.open.values_mut() {
-            copy.waits = false;
+            copy.awaits_tick = false;
         }
         self.is_reviewed = false;
     }
@@ -171,12 +187,17 @@ impl Copies {
         out: &mut Output<Node>,
     ) {
         let Some(copy) = self.open.get_mut(&number) else { return };
-        let (Some(AskedPage { span, cursor, until }), Some(source)) = (copy.asked.take(), copy.source) else {
+        let (Some(AskedPage { span, cursor, until }), Some(source)) = (copy.asked_page.take(), copy.source)
+        else {
             panic!("expected a page that was asked for, found another one of {:?}", copy.span)
         };
         let state = &mut base.state;
         let Some(Response::Copy(page)) = response else {
-            copy.failed.insert(source, matches!(response, Some(Response::Compacted(_))));
+            let failure = match response {
+                Some(Response::Compacted(_)) => SourceFailure::Permanent,
+                _ => SourceFailure::MayPass,
+            };
+            copy.failed_sources.insert(source, failure);
             return;
         };
 
@@ -184,12 +205,12 @@ impl Copies {
         let next = match state.store.import_page(&span, &cursor, &page) {
             // The page is asked for again after the repair.
             Err(error) if error.is_damage() => {
-                copy.waits = true;
+                copy.awaits_tick = true;
                 return;
             }
             // If no source has a page that fits, the earlier pages are at fault.
             Err(error) if !error.is_fatal() => {
-                copy.failed.insert(source, true);
+                copy.failed_sources.insert(source, SourceFailure::Permanent);
                 return;
             }
             next => expect_engine(next),
@@ -197,13 +218,12 @@ impl Copies {
         let found = state.store.revision();
         assert!(found == revision, "expected a copied page to keep the revision {revision}, found {found}");
 
-        copy.failed.clear();
-        // A span that is not yet complete up to any revision has `None`, which is below `until`.
-        if next.complete_up_to() >= Some(until) {
-            copy.near.insert(span.start.clone());
+        copy.failed_sources.clear();
+        if next.complete_up_to().is_some_and(|up_to| up_to >= until) {
+            copy.spans_near_end.insert(span.start.clone());
         } else {
             // Without progress, the source has yet to expand a range tombstone.
-            copy.waits = next == cursor;
+            copy.awaits_tick = next == cursor;
         }
 
         copy.progress.bytes += page.len() as u64;
@@ -241,6 +261,7 @@ impl Copies {
         };
         let mut lacked: Vec<_> =
             map.iter().filter(|(span, shard)| shard.names(me) && is_lacked(span)).collect();
+        // `false` sorts first.
         lacked.sort_by_key(|(_, shard)| !shard.replicas.contains(&me));
 
         let spans = lacked.into_iter().map(|(span, _)| span).filter(|span| !sources(base, span).is_empty());
@@ -266,23 +287,29 @@ impl Copies {
             holdings.set_partial(store, part.clone(), CopyCursor::new(store.compacted()));
         }
 
-        self.last += 1;
+        self.last_number += 1;
         if !is_catching_up {
             let state = &base.state;
             let request = Request::CopySize { span: span.clone() };
-            calls.call(state, Owner::CopySize(self.last), sources(base, &span), state.point.index, request);
+            calls.call(
+                state,
+                Owner::CopySize(self.last_number),
+                sources(base, &span),
+                state.point.index,
+                request,
+            );
         }
         let copy = ShardCopy {
             progress: CopyProgress { start: span.start.clone(), ..CopyProgress::default() },
             span,
             source: None,
-            failed: BTreeMap::new(),
-            asked: None,
-            near: BTreeSet::new(),
-            pauses: 0,
-            waits: false,
+            failed_sources: BTreeMap::new(),
+            asked_page: None,
+            spans_near_end: BTreeSet::new(),
+            pause_timeouts: 0,
+            awaits_tick: false,
         };
-        self.open.insert(self.last, copy);
+        self.open.insert(self.last_number, copy);
     }
 
     /// Requests the next page of a copy, or makes the member hold the shard if nothing is missing.
@@ -297,7 +324,8 @@ impl Copies {
         let revision = base.state.store.revision();
         let may_request = self.may_request_page(base, number);
         let Copies { open, pause, .. } = self;
-        let Some(copy) = open.get_mut(&number).filter(|copy| copy.asked.is_none() && !copy.waits) else {
+        let Some(copy) = open.get_mut(&number).filter(|copy| copy.asked_page.is_none() && !copy.awaits_tick)
+        else {
             return;
         };
 
@@ -306,8 +334,8 @@ impl Copies {
         };
         let mut parts = base.state.holdings.partial_in(&copy.span);
         parts.retain(|(_, cursor)| !is_complete(cursor));
-        // The parts that are near the end come last, since they need a pause.
-        let next = parts.into_iter().min_by_key(|(span, _)| copy.near.contains(&span.start));
+        // The parts that are near the end come last (`false` is less), since they need a pause.
+        let next = parts.into_iter().min_by_key(|(span, _)| copy.spans_near_end.contains(&span.start));
         let Some((span, cursor)) = next else {
             let span = copy.span.clone();
             self.end_copy(number);
@@ -320,9 +348,9 @@ impl Copies {
         if !may_request && !is_pausing {
             return;
         }
-        if copy.near.contains(&span.start) && pause.is_none() {
-            copy.pauses = PAUSE_TIMEOUTS_MAX.min(copy.pauses + 1);
-            let deadline = base.state.now + base.state.config.sharding.call_timeout * copy.pauses;
+        if copy.spans_near_end.contains(&span.start) && pause.is_none() {
+            copy.pause_timeouts = PAUSE_TIMEOUTS_MAX.min(copy.pause_timeouts + 1);
+            let deadline = base.state.now + base.state.config.sharding.call_timeout * copy.pause_timeouts;
             *pause = Some(Pause { copy: number, deadline, entries: Vec::new() });
         }
         self.request_page(base, calls, number, span, cursor);
@@ -356,25 +384,28 @@ impl Copies {
         let Some(copy) = self.open.get_mut(&number) else { return };
 
         // The last source is kept, unless it has failed.
-        let untried = sources.iter().copied().filter(|member| !copy.failed.contains_key(member));
-        copy.source = untried.min_by_key(|member| Some(*member) != copy.source);
-        if let Some(source) = copy.source {
-            copy.asked = Some(AskedPage { span: span.clone(), cursor: cursor.clone(), until });
+        let is_usable =
+            |member: &NodeId| sources.contains(member) && !copy.failed_sources.contains_key(member);
+        let source = copy.source.filter(is_usable).or_else(|| sources.iter().copied().find(is_usable));
+        copy.source = source;
+        if let Some(source) = source {
+            copy.asked_page = Some(AskedPage { span: span.clone(), cursor: cursor.clone(), until });
             let request = Request::Copy { span, cursor, until };
             calls.call(&base.state, Owner::Copy(number), vec![source], base.state.point.index, request);
             return;
         }
 
         // All sources have failed. If none can ever give the page, the span is copied anew.
-        let is_swept = !sources.is_empty() && sources.iter().all(|member| copy.failed[member]);
-        copy.failed.clear();
-        copy.waits = true;
-        if is_swept {
+        let has_failed_for_good = |member: &NodeId| copy.failed_sources[member] == SourceFailure::Permanent;
+        let must_start_over = !sources.is_empty() && sources.iter().all(has_failed_for_good);
+        copy.failed_sources.clear();
+        copy.awaits_tick = true;
+        if must_start_over {
             base.state.holdings.drop_partial(&mut base.state.store, &SpanSet::from_iter([span]));
             expect_engine(base.state.store.flush());
         }
         // A shard without a source makes room for another one.
-        if is_swept || sources.is_empty() {
+        if must_start_over || sources.is_empty() {
             self.end_copy(number);
         }
     }

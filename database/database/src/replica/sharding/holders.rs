@@ -1,7 +1,8 @@
 //! Which members have this one's keys, for a repair and for a forced start.
 //!
 //! In a whole keyspace every member has them all. In a divided one the map says who should have
-//! them, and the reports say who does.
+//! them, and the reports say who does. For each shard, the map *names* its `replicas`, which hold
+//! it, and its `target`, the members that shall hold it. A shard's *rank* is its place in the map.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -26,13 +27,16 @@ pub(in crate::replica) struct MissingShard {
 }
 
 impl<K: Kv> Holders for Base<K> {
+    /// Whether there is no other member, or none that is named for one of this member's shards.
     fn is_last_copy(&self) -> bool {
         let State { map, config, point, .. } = &self.state;
         let others = || point.configuration.members().filter(|id| *id != config.me);
         let is_shared = |shard: &Shard| shard.names(config.me) && others().any(|id| shard.names(id));
-        others().next().is_none() || (map.is_divided() && !map.shards.iter().any(is_shared))
+        let is_only_member = others().next().is_none();
+        is_only_member || (map.is_divided() && !map.shards.iter().any(is_shared))
     }
 
+    /// The other members that may have applied an entry to their keys, or will.
     fn other_appliers(&self, entry: &Entry) -> Vec<NodeId> {
         let Base { state, reports, .. } = self;
         let others = state.point.configuration.members().filter(|id| *id != state.config.me);
@@ -50,6 +54,8 @@ impl<K: Kv> Holders for Base<K> {
         others.filter(|id| ranks.clone().any(|rank| may_apply(*id, rank))).collect()
     }
 
+    /// Whether `members` together hold all keys of this one. With shards, only the reports of those
+    /// that were heard lately count.
     fn coverage(&self, members: &[NodeId]) -> Coverage {
         let Base { state, reports, .. } = self;
         if !state.map.is_divided() {
@@ -59,8 +65,8 @@ impl<K: Kv> Holders for Base<K> {
             reports.is_in_touch(state, peer)
                 && reports.of(peer).is_some_and(|report| report.held.covers(span))
         };
-        let mut own = state.map.iter().filter(|(span, _)| state.holdings.held().covers(span));
-        let is_covered = own.all(|(span, _)| members.iter().any(|peer| holds(*peer, &span)));
+        let mut own_shards = state.map.iter().filter(|(span, _)| state.holdings.held().covers(span));
+        let is_covered = own_shards.all(|(span, _)| members.iter().any(|peer| holds(*peer, &span)));
         if is_covered { Coverage::Reported } else { Coverage::Incomplete }
     }
 

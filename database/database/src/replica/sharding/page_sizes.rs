@@ -1,5 +1,8 @@
 //! The size of the pages that this member requests from each other member.
 //!
+//! A *page* is the part of a long transfer that fits one response, such as some keys of a shard
+//! that is being copied, or some events for a watch.
+//!
 //! A page has to arrive before its call times out. Otherwise it is requested again and again, which
 //! fills the link and never ends. So the size follows the link, like TCP's congestion window: it
 //! begins small, doubles after a full page that came quickly, and shrinks after a late one.
@@ -44,6 +47,9 @@ pub(super) fn limit(request: &Request, config: &ShardingConfig) -> usize {
 /// The most bytes of a page of a copy that the quota allows; `usize::MAX` for other requests, and
 /// if the quota sets no bound. Under a small quota, the last pages before copying stops could
 /// otherwise fill the member.
+///
+/// There is no bound either once the member lacks room for copies. It then goes on only with those
+/// that it has to make however full it is.
 pub(super) fn room<K: Kv>(request: &Request, state: &State<K>) -> usize {
     let quota = state.config.quota_bytes_max;
     if quota == 0 || !matches!(request, Request::Copy { .. }) || state.lacks_room_for_copies() {

@@ -2,6 +2,11 @@
 //!
 //! Every member lets its planner observe the members' reports. Only the leader asks it for a step,
 //! and has its node propose that.
+//!
+//! A report has the size and the changes of each shard that the member holds, by *rank*, the
+//! shard's place in the map. It may also name *cuts*, the keys at which a split would halve a
+//! shard's bytes (`sizes.rs`) or its changes (`busy_keys.rs`). From all reports and its own view of
+//! the peers, each member makes the *signals* that its planner observes.
 
 use std::time::Duration;
 
@@ -39,9 +44,9 @@ pub(super) struct Planning {
     pub assessment: Option<Assessment>,
     busy_keys: BusyKeys,
     /// When the next report of the load is due.
-    due: Duration,
+    report_due_at: Duration,
     /// The sequence number of the last such report.
-    sent: u64,
+    reports_sent: u64,
     /// Since when this member has been out of touch with a shard that the leader reaches.
     cut_off_since: Option<Duration>,
 }
@@ -50,8 +55,9 @@ impl Planning {
     /// Follows the map after a job. After a new plan the load is reported at the next tick, because
     /// the planner waits for the members' figures about that plan.
     pub fn follow_map<K: Kv>(&mut self, base: &mut Base<K>) {
-        if self.sizes.follow_map(&mut base.state) {
-            self.due = Duration::ZERO;
+        let are_figures_outdated = self.sizes.follow_map(&mut base.state);
+        if are_figures_outdated {
+            self.report_due_at = Duration::ZERO;
             self.obstacles.clear();
             if let Some(assessment) = &mut self.assessment {
                 assessment.remedy = None;
@@ -62,9 +68,12 @@ impl Planning {
     /// Continues the census, which counts the bytes of the shards. Returns whether there is more to
     /// do.
     pub fn idle<K: Kv>(&mut self, base: &mut Base<K>) -> bool {
-        // The result of a finished census is reported at the next tick.
-        if may_take_census(base) && self.sizes.count(base) {
-            self.due = Duration::ZERO;
+        if may_take_census(base) {
+            let has_finished = self.sizes.count(base);
+            if has_finished {
+                // The result is reported at the next tick.
+                self.report_due_at = Duration::ZERO;
+            }
         }
         may_take_census(base)
     }
@@ -77,11 +86,11 @@ impl Planning {
             self.obstacles.clear();
             self.assessment = None;
         }
-        if state.now < self.due {
+        if state.now < self.report_due_at {
             return;
         }
 
-        self.due = state.now + state.config.sharding.report_every * REPORTS_BETWEEN;
+        self.report_due_at = state.now + state.config.sharding.report_every * REPORTS_BETWEEN;
         self.report(base, calls);
 
         let state = &base.state;
@@ -96,19 +105,24 @@ impl Planning {
         };
         self.planner.observe(state.now, situation);
         if state.leader == Some(state.config.me) {
-            let (next, obstacles) = self.planner.advise(situation);
-            self.next = next;
-            self.obstacles = obstacles;
-            self.assessment = Some(self.planner.assess(situation));
+            self.plan_as_leader(situation, out);
+        }
+    }
 
-            if let Some(step) = &self.next
-                && step.wait.is_zero()
-            {
-                out.done(Done::ShardChange(ShardChange::Plan(step.plan.clone())));
-            }
-            if let Some(change) = self.planner.countdown() {
-                out.done(Done::ShardChange(change));
-            }
+    /// Takes the planner's advice, and gives the node the changes that are due, to propose them.
+    fn plan_as_leader(&mut self, situation: Situation<'_>, out: &mut Output<Node>) {
+        let (next, obstacles) = self.planner.advise(situation);
+        self.next = next;
+        self.obstacles = obstacles;
+        self.assessment = Some(self.planner.assess(situation));
+
+        if let Some(step) = &self.next
+            && step.wait.is_zero()
+        {
+            out.done(Done::ShardChange(ShardChange::Plan(step.plan.clone())));
+        }
+        if let Some(change) = self.planner.countdown() {
+            out.done(Done::ShardChange(change));
         }
     }
 
@@ -118,12 +132,15 @@ impl Planning {
         let Base { state, reports, .. } = base;
         let me = state.config.me;
         let members = Vec::from_iter(state.point.configuration.members());
+
+        // The quotas of all members decide from which size on a shard gets a cut.
         let loads = members.iter().filter(|id| **id != me).filter_map(|id| reports.load_of(*id));
         let quotas = loads.map(|load| load.quota_bytes).chain([state.config.quota_bytes_max]);
         let cut_bytes_min = Quotas::of(quotas).cut_bytes_min();
         let room_bytes = state.room_bytes();
         let may_split = may_split(state, reports, room_bytes);
         let shards = self.sizes.measure(state, cut_bytes_min, may_split);
+
         // The sample of busy keys takes a minute, so it begins at half the changes that the planner
         // reacts to.
         let changes = shards.iter().map(|(_, load)| load.changes).fold(0, u64::saturating_add);
@@ -142,9 +159,9 @@ impl Planning {
         }
         let cut_off_time = state.config.sharding.silence * CUT_OFF_SILENCES;
 
-        self.sent += 1;
+        self.reports_sent += 1;
         let report = LoadReport {
-            number: (state.boot, self.sent),
+            number: (state.boot, self.reports_sent),
             planned: state.map.planned,
             zone: state.config.zone.clone(),
             quota_bytes: state.config.quota_bytes_max,
@@ -164,11 +181,12 @@ impl Planning {
 /// Whether the planner may want to split this member's shards. In the mode `repair`, it does that
 /// only if one has to move and fits nowhere.
 fn may_split<K: Kv>(state: &State<K>, reports: &Reports, room_bytes: Option<u64>) -> bool {
-    // A store is nearly full at two thirds of a bound. A quota of 0 is none.
+    // A store is nearly full above two thirds of a bound: with 4 GiB, if its quota or its room is
+    // below 6 GiB. A quota of 0 is none.
     let is_nearly_full = || {
         let ample_bytes = state.usage().bytes / 2 * 3;
-        (1..ample_bytes).contains(&state.config.quota_bytes_max)
-            || room_bytes.is_some_and(|room| room < ample_bytes)
+        let quota = state.config.quota_bytes_max;
+        (quota != 0 && quota < ample_bytes) || room_bytes.is_some_and(|room| room < ample_bytes)
     };
     let is_sound = |id: &&NodeId| reports.condition(state, **id) == Condition::Sound;
     let lacks_copies =

@@ -4,6 +4,11 @@
 //! revision of that entry, each by a [`Scan`]. The replicas answer once they have applied it too.
 //! If they have compacted that revision by then, the read begins again with a later one.
 //!
+//! A read *waits* until the end of the job that has added it. Then it begins, and is *open* under a
+//! new number until all its scans are done. A read that begins again goes back to waiting, so late
+//! responses for its old number are ignored. A scan has one *part* for each shard that it touches,
+//! and a shard's *rank* is its position in the map.
+//!
 //! A read for a decision answers no client. It gives the node the result of an operation's
 //! conditions, with which the node proposes the operation again (`decided.rs` at the root of the
 //! crate).
@@ -37,7 +42,7 @@ const READS_MAX: usize = 50_000;
 #[derive(Default)]
 pub(super) struct Reads {
     /// The number of the newest open read.
-    last: u64,
+    last_number: u64,
     /// The reads that have begun, by their numbers.
     open: BTreeMap<u64, Read>,
     /// The numbers of the open reads for decisions, by the sequence numbers of their proposals.
@@ -58,7 +63,7 @@ struct Read {
     scans: Vec<Scan>,
     /// The compacted revision of a replica that no longer has the read's revision. The read begins
     /// again once this member has got there.
-    outrun: Option<Revision>,
+    compacted_at_replica: Option<Revision>,
     /// When the read fails. Each page that arrives moves this time on.
     deadline: Duration,
 }
@@ -186,7 +191,7 @@ impl Reads {
             index: Index(0),
             revision: 0,
             scans: Vec::new(),
-            outrun: None,
+            compacted_at_replica: None,
             deadline: state.patience_ends(),
         });
     }
@@ -197,7 +202,7 @@ impl Reads {
             let point = read_point(base, read.is_serializable);
             read.index = point.index;
             read.revision = point.revision;
-            read.outrun = None;
+            read.compacted_at_replica = None;
             let (ranges, leases) = match &mut read.purpose {
                 Purpose::Range(request) | Purpose::Page(_, request) => (vec![request.clone()], Vec::new()),
                 Purpose::LeaseKeys(lease, _) => (Vec::new(), vec![*lease]),
@@ -252,8 +257,8 @@ impl Reads {
         read.scans = ranges.into_iter().map(scan).collect();
         read.scans.extend(of_leases);
 
-        self.last += 1;
-        let number = self.last;
+        self.last_number += 1;
+        let number = self.last_number;
         if matches!(read.purpose, Purpose::Decision { .. }) {
             let other = self.decisions.insert(read.id.0, number);
             assert!(
@@ -272,9 +277,9 @@ impl Reads {
         let index = read.index;
         let mut requests = Vec::new();
         let can_narrow = |rank| base.reports.are_sources_current(&base.state, rank);
-        for (scan, progress) in read.scans.iter_mut().enumerate() {
-            let due = progress.requests(read.revision, &base.state.map, can_narrow);
-            requests.extend(due.into_iter().map(|request| (scan, request)));
+        for (position, scan) in read.scans.iter_mut().enumerate() {
+            let due = scan.requests(read.revision, &base.state.map, can_narrow);
+            requests.extend(due.into_iter().map(|request| (position, request)));
         }
         if read.scans.iter().all(Scan::is_done)
             && let Some(read) = self.close(number)
@@ -324,7 +329,8 @@ impl Reads {
                     reply(&read, Err(error), out);
                 }
             }
-            Some(Response::Compacted(compacted)) => read.outrun = Some(compacted),
+            Some(Response::Compacted(compacted)) => read.compacted_at_replica = Some(compacted),
+            // The part has failed, and the next tick asks for it again.
             _ => scan.take(part, None),
         }
     }
@@ -338,14 +344,7 @@ impl Reads {
         out: &mut Output<Node>,
     ) {
         let mut found: Vec<Found> = std::mem::take(&mut read.scans).into_iter().map(Found::of).collect();
-        // A scan of all shards shows where the keys of a lease are.
-        for Found { lease, range, keys } in &found {
-            if let Some(lease) = lease
-                && range.span() == KeyRange::all().span()
-            {
-                base.state.lease_spans.learn(*lease, read.index, keys.kvs.iter().map(|kv| &kv.key));
-            }
-        }
+        learn_lease_spans(&mut base.state, read.index, &found);
 
         let answer = match &mut read.purpose {
             Purpose::Range(request) => {
@@ -366,10 +365,9 @@ impl Reads {
             }
             // The conditions have been read. The ranges on the resulting path follow, at the same
             // revision.
-            Purpose::Txn(operation, open) => {
-                let path = &open.insert(decide(operation, &found)).path;
-                let range = |step| if let Step::Range(request) = step { Some(request.clone()) } else { None };
-                match operation.steps(Some(path)).into_iter().map(range).collect() {
+            Purpose::Txn(operation, decision) => {
+                let decision = decision.insert(decide(operation, &found));
+                match ranges_on_path(operation, decision) {
                     Some(ranges) => return self.scan(base, calls, read, ranges, Vec::new(), out),
                     None => Err(StoreError::WriteInReadOnlyTxn),
                 }
@@ -377,11 +375,7 @@ impl Reads {
             Purpose::Decision { caller, operation, checks_leases } => {
                 let mut decided = decided_from(operation, read.index, &found);
                 if *checks_leases {
-                    let of_leases = found.iter().filter(|scan| scan.lease.is_some());
-                    let attached = of_leases.flat_map(|scan| &scan.keys.kvs);
-                    let forbidden = first_forbidden(&base.state.auth, caller, attached);
-                    decided.may_use_leases = Some(forbidden.is_none());
-                    decided.keys.extend(forbidden);
+                    check_leases(&mut decided, &base.state.auth, caller, &found);
                 }
                 base.state.tally.decisions += 1;
                 out.done(Done::Decided {
@@ -404,12 +398,16 @@ impl Reads {
             let open_ranks = read.scans.iter().flat_map(|scan| scan.open_ranks(map));
             let replicas = open_ranks.flat_map(|rank| &map.shards[rank].replicas);
             let is_late = base.reports.is_overdue(&base.state, read.deadline, replicas);
-            let has_caught_up = read.outrun.is_some_and(|compacted| compacted <= base.state.store.revision());
+            let has_caught_up =
+                read.compacted_at_replica.is_some_and(|compacted| compacted <= base.state.store.revision());
+            // `retry` makes the failed parts ready again, and returns `false` if one of them lies
+            // in several shards by now.
             let fits_map = read.scans.iter_mut().all(|scan| scan.retry(&base.state.map));
             let lacks_leader = read.is_serializable && base.state.leader.is_none();
             // Without a leader, the replicas may never apply the entry at which the read has begun.
             let is_too_new = lacks_leader && read_point(base, true).index < read.index;
-            if !is_late && !has_caught_up && fits_map && !is_too_new {
+            let must_restart = has_caught_up || !fits_map || is_too_new;
+            if !is_late && !must_restart {
                 self.advance(base, calls, number, out);
             } else if let Some(read) = self.close(number) {
                 if is_late { give_up(&base.state, &read, out) } else { self.waiting.push(read) }
@@ -422,6 +420,33 @@ impl Found {
     fn of(scan: Scan) -> Found {
         Found { lease: scan.lease, range: scan.request.range.clone(), keys: scan.into_result() }
     }
+}
+
+/// Remembers where the keys of a lease are, if a scan for them has covered all shards.
+fn learn_lease_spans<K: Kv>(state: &mut State<K>, read_at: Index, found: &[Found]) {
+    for Found { lease, range, keys } in found {
+        if let Some(lease) = lease
+            && range.span() == KeyRange::all().span()
+        {
+            state.lease_spans.learn(*lease, read_at, keys.kvs.iter().map(|kv| &kv.key));
+        }
+    }
+}
+
+/// The ranges that a transaction reads on its path; `None` if any step there is no range.
+fn ranges_on_path(operation: &Operation, decision: &Decision) -> Option<Vec<RangeRequest>> {
+    let path = &decision.path;
+    let range = |step| if let Step::Range(request) = step { Some(request.clone()) } else { None };
+    operation.steps(Some(path)).into_iter().map(range).collect()
+}
+
+/// Adds to a decision whether the caller may write the keys that were `found` for its leases.
+fn check_leases(decided: &mut Decided, auth: &AuthState, caller: &Caller, found: &[Found]) {
+    let of_leases = found.iter().filter(|scan| scan.lease.is_some());
+    let attached = of_leases.flat_map(|scan| &scan.keys.kvs);
+    let forbidden = first_forbidden(auth, caller, attached);
+    decided.may_use_leases = Some(forbidden.is_none());
+    decided.keys.extend(forbidden);
 }
 
 /// The path that an operation takes, with the keys that were `found` for its conditions.
@@ -466,6 +491,8 @@ fn read_point<K: Kv>(base: &Base<K>, is_serializable: bool) -> ReadPoint {
             base.reports.sources(&base.state, rank).into_iter().filter_map(|member| base.reports.of(member));
         reports.map(|report| ReadPoint { index: report.applied, revision: report.revision }).max()
     };
+    // Points are ordered by their indexes. This is the lowest of each shard's furthest point and
+    // this member's own.
     (0..base.state.map.shards.len()).filter_map(furthest).fold(own, Ord::min)
 }
 

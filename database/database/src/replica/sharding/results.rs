@@ -4,6 +4,10 @@
 //! that it applies for a while. The *origin*, which has proposed the change, applies the same entry
 //! with the same map. So it knows the parts, and fetches those that it lacks. If no replica has one
 //! any more, the client hears that the outcome is unknown.
+//!
+//! So `Results` has two sides. For other members' changes, `keep` stores the results and `serve`
+//! sends them. For this node's own, `gather` begins to fetch them and `take` receives them. A large
+//! result travels in several responses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -153,7 +157,7 @@ impl Results {
             Err(error) => vec![PartResult::of(&error).to_bytes(); spans.len()],
         };
         let config = &state.config.sharding;
-        self.drop_while(|results, _| results.kept_bytes > config.results_bytes_max);
+        self.drop_oldest_while(|results, _| results.kept_bytes > config.results_bytes_max);
         let until = state.now + config.patience * KEPT_PATIENCES;
         for (span, encoded) in spans.into_iter().zip(encoded) {
             let kept = Kept { encoded, until };
@@ -177,7 +181,7 @@ impl Results {
 
     /// Answers a change of this node's once the results of the shards with the ranks in `lacked`
     /// have come. `known` has the parts that this member has applied itself, or its store's
-    /// refusal.
+    /// refusal. `sequence` is the id of the client's request.
     pub fn gather<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -200,15 +204,16 @@ impl Results {
         }
 
         base.state.tally.passed_on += 1;
-        let lack = |rank: &usize| {
+        let lacked_part = |rank: &usize| {
             let shard = &base.state.map.shards[*rank];
+            // The most promising members come first, and the shard's other replicas follow.
             let mut members = base.reports.sources(&base.state, *rank);
-            let absent: Vec<NodeId> =
+            let other_replicas: Vec<NodeId> =
                 shard.replicas.iter().copied().filter(|id| !members.contains(id)).collect();
-            members.extend(absent);
+            members.extend(other_replicas);
             Lacked { start: shard.start.clone(), members, received: Vec::new(), has_failed: false }
         };
-        let lacked: Vec<Lacked> = lacked.iter().map(lack).collect();
+        let lacked: Vec<Lacked> = lacked.iter().map(lacked_part).collect();
         let deadline = base.state.patience_ends();
         let parts = lacked.len();
         let awaited = Awaited { id, revision, operation: operation.clone(), known, lacked, deadline };
@@ -270,7 +275,7 @@ impl Results {
     /// Drops old results, gives up the changes that are overdue, and repeats the failed requests.
     pub fn tick<K: Kv>(&mut self, base: &Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         let now = base.state.now;
-        self.drop_while(|_, until| until < now);
+        self.drop_oldest_while(|_, until| until < now);
 
         let is_overdue = |_: &Index, awaited: &mut Awaited| {
             let lacked = awaited.lacked.iter().filter(|lacked| !awaited.known.contains_key(&lacked.start));
@@ -295,7 +300,7 @@ impl Results {
     }
 
     /// Drops the oldest result for as long as it `is_due`, given the time until which it is kept.
-    fn drop_while(&mut self, is_due: impl Fn(&Results, Duration) -> bool) {
+    fn drop_oldest_while(&mut self, is_due: impl Fn(&Results, Duration) -> bool) {
         while self.kept.first_key_value().is_some_and(|(_, oldest)| is_due(self, oldest.until))
             && let Some((_, oldest)) = self.kept.pop_first()
         {
@@ -310,7 +315,8 @@ impl Results {
     }
 }
 
-/// The client's reply from all parts, in the order of their keys. Every part has the same path.
+/// The client's reply from all parts, in the order of their keys. Every part has the same *path*,
+/// which says for each transaction whether its comparisons have held.
 fn reply(operation: &Operation, revision: Revision, parts: BTreeMap<Bytes, Part>) -> Reply {
     let path = parts.values().next().map(|part| part.path.clone()).unwrap_or_default();
     let results = parts.into_values().map(|part| part.results).collect();

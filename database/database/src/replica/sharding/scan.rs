@@ -3,6 +3,14 @@
 //! A replica only ever reads a bounded page in the order of keys. It leaves out the keys that the
 //! filters, the order and the limit rule out, and the reader does the same over all pages. A range
 //! with only a limit is read shard after shard, and the shards beyond the limit are only counted.
+//!
+//! A scan has one *part* for each shard, and reads each part page by page. A part goes from `Ready`
+//! to `Asked`, and its answer makes it `Ready` for the next page, `Done` or `Failed`. The first
+//! page of a part also brings the count of all its keys. The *rank* of a shard is its place in the
+//! map, in the order of keys.
+//!
+//! `Scan::page` is a special scan for a caller that itself wants only one page. It ends when that
+//! page is *full*, even if some parts are not done.
 
 use bytes::Bytes;
 use synod_storage::kv::{Span, successor};
@@ -62,6 +70,7 @@ impl Scan {
     /// Reads the first keys of a span until it has `bytes`, and counts nothing.
     pub fn page(span: &Span, request: RangeRequest, bytes: usize, map: &ShardMap) -> Scan {
         let mut scan = Scan { bytes_left: Some(bytes), ..Scan::of(span, request, None, map) };
+        // Parts that seem to be counted are not asked for a count.
         for part in &mut scan.parts {
             part.is_counted = true;
         }
@@ -90,7 +99,8 @@ impl Scan {
         self.bytes_left.is_some_and(|left| left == 0 || self.needed() == Some(0))
     }
 
-    /// The number of keys that are still needed; `None` if all keys have to be read.
+    /// The number of keys that are still needed; `None` if all keys have to be read. With 0, the
+    /// remaining parts are asked only for their counts.
     fn needed(&self) -> Option<u64> {
         if self.request.count_only {
             return Some(0);
@@ -101,6 +111,17 @@ impl Scan {
         // One further key shows whether there are more.
         let wanted = self.request.limit.unsigned_abs() + 1;
         Some(wanted.saturating_sub(self.kvs.len() as u64))
+    }
+
+    /// How many of the first unfinished parts may have a request under way.
+    fn pages_at_once(&self) -> usize {
+        if self.is_full() {
+            return 0;
+        }
+        // Until a limit of bytes or keys is reached, each page decides how much is needed of the
+        // next one.
+        let is_filling_limit = self.bytes_left.is_some() || self.needed().is_some_and(|needed| needed > 0);
+        if is_filling_limit { 1 } else { PAGES_AT_ONCE_MAX }
     }
 
     /// The ranks of the shards that it still waits for.
@@ -121,15 +142,7 @@ impl Scan {
         // With filters, or an order other than by key, any key may belong to the answer. The
         // replicas then narrow their pages down, so that fewer keys are sent.
         let narrows = needed.is_none() && !self.request.stops_at_limit();
-        let is_in_order = self.bytes_left.is_some() || needed.is_some_and(|needed| needed > 0);
-        let pages_at_once = if self.is_full() {
-            0
-        } else if is_in_order {
-            // Each page decides how much is needed of the next one.
-            1
-        } else {
-            PAGES_AT_ONCE_MAX
-        };
+        let pages_at_once = self.pages_at_once();
 
         let mut requests = Vec::new();
         let open = self.parts.iter_mut().enumerate().filter(|(_, part)| part.state != PartState::Done);

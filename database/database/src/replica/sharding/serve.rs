@@ -1,4 +1,7 @@
 //! Reads the pages that other members ask for, from keys that this member holds.
+//!
+//! A *page* is a part of a span's keys, or of their history, whose size is bounded. The branches
+//! for a `ShardFlaw` are planted bugs.
 
 use bytes::Bytes;
 use synod_storage::kv::{Kv, Span, successor};
@@ -26,41 +29,44 @@ pub(super) fn page<K: Kv>(state: &State<K>, mut asked: PageRequest, bytes_max: u
 
 /// A *narrowed* page: those of the first keys of a range that can still be in the answer, after the
 /// request's filters, order and limit. With `counts`, it has the count of the whole range.
+///
+/// It reads usual pages one after the other, and narrows all keys so far after each. The response
+/// names the last key that was read if more follow, because that key may not be in the page.
 pub(super) fn narrowed<K: Kv>(
     state: &State<K>,
     request: &RangeRequest,
     counts: bool,
     bytes_max: usize,
 ) -> Response {
-    let part = request.for_part();
+    let part_request = request.for_part();
     let mut asked = PageRequest {
         span: request.range.span(),
         revision: request.revision,
         limit: u64::MAX,
-        keys_only: part.keys_only,
+        keys_only: part_request.keys_only,
         backward: false,
         counts,
     };
     let mut found = RangeResponse::default();
-    let mut room = state.config.sharding.page_bytes.saturating_mul(NARROWED_PAGES_MAX);
+    let mut bytes_left = state.config.sharding.page_bytes.saturating_mul(NARROWED_PAGES_MAX);
     loop {
         let page = match read_page(state, asked.clone(), bytes_max) {
             Ok(page) => page,
             Err(error) => return refusal(error),
         };
-        let last = if page.more { page.kvs.last().map(|kv| kv.key.clone()) } else { None };
-        room = room.saturating_sub(page.kvs.iter().map(bytes_of).sum());
+        let last_read = if page.more { page.kvs.last().map(|kv| kv.key.clone()) } else { None };
+        bytes_left = bytes_left.saturating_sub(page.kvs.iter().map(bytes_of).sum());
 
         // The first page has the count of the whole range.
         let count = if asked.counts { page.count } else { found.count };
         asked.counts = false;
         found.kvs.extend(page.kvs);
-        found = part.answer_from(found.kvs, count);
+        found = part_request.answer_from(found.kvs, count);
 
         // Further keys are read while the narrowed page is less than half full.
-        let reads_on = room > 0 && found.kvs.iter().map(bytes_of).sum::<usize>() < bytes_max / 2;
-        match last {
-            Some(last) if reads_on => asked.span.start = successor(&last),
+        let reads_on = bytes_left > 0 && found.kvs.iter().map(bytes_of).sum::<usize>() < bytes_max / 2;
+        match last_read {
+            Some(key) if reads_on => asked.span.start = successor(&key),
             last => return Response::Narrowed { page: found, last },
         }
     }
@@ -71,7 +77,7 @@ pub(super) fn lease_keys<K: Kv>(state: &State<K>, lease: LeaseId, span: &Span, b
     let Ok(keys) = unless_damaged(state.store.lease_keys(lease)) else { return Response::Lacking };
     let keys = keys.into_iter().filter(|key| span.contains(key));
     let mut kvs = keys.map(|key: Bytes| KeyValue { key, lease, ..KeyValue::default() }).collect();
-    let more = cut(&mut kvs, bytes_max);
+    let more = truncate_to_bytes(&mut kvs, bytes_max);
     Response::Page(RangeResponse { kvs, more, count: 0 })
 }
 
@@ -126,7 +132,7 @@ fn read_page<K: Kv>(
         request.limit = limit.min(BACKWARD_KEYS_MAX) as i64;
         request.sort_order = SortOrder::Descend;
         let mut page = view.range(&request)?;
-        page.more |= cut(&mut page.kvs, bytes_max);
+        page.more |= truncate_to_bytes(&mut page.kvs, bytes_max);
         return Ok(page);
     }
 
@@ -139,13 +145,16 @@ fn read_page<K: Kv>(
 }
 
 /// Drops the keys after the first that reaches `bytes_max`. Returns whether there were any.
-fn cut(kvs: &mut Vec<KeyValue>, bytes_max: usize) -> bool {
+fn truncate_to_bytes(kvs: &mut Vec<KeyValue>, bytes_max: usize) -> bool {
     let mut bytes = 0;
-    let is_full = |kv: &KeyValue| {
+    let mut kept = 0;
+    for kv in kvs.iter() {
+        kept += 1;
         bytes += bytes_of(kv);
-        bytes >= bytes_max
-    };
-    let kept = kvs.iter().position(is_full).map_or(kvs.len(), |last| last + 1);
+        if bytes >= bytes_max {
+            break;
+        }
+    }
     let has_more = kept < kvs.len();
     kvs.truncate(kept);
     has_more

@@ -4,6 +4,10 @@
 //! bytes of each shard. From then on the store keeps these sums up to date. The census also finds
 //! each shard's *cut*, the key at which a split would halve it. That knowledge ages as the shard
 //! grows, so the census is repeated for a large shard that has grown by a quarter.
+//!
+//! Each *measurement* turns these sums into the loads for the planner. A load has the shard's
+//! *rate* of changes, and its *peak*: the most bytes in the present *period* and the one before.
+//! Unlike the bytes, the peak does not drop at each compaction.
 
 use std::time::Duration;
 
@@ -67,6 +71,29 @@ impl Measured {
         self.peak = 0;
         self.former_peak = 0;
     }
+
+    fn begin_period(&mut self) {
+        self.former_peak = self.peak;
+        self.peak = 0;
+    }
+
+    /// Whether the shard has grown by more than a quarter since its cut was found.
+    fn is_cut_old(&self, bytes: u64) -> bool {
+        bytes > self.bytes_at_cut + self.bytes_at_cut / 4
+    }
+
+    /// The load of the shard, which has `bytes` now. Only a large one gets a cut, and that is
+    /// useless once the shard has doubled.
+    fn load(&self, bytes: u64, is_large: bool) -> ShardLoad {
+        let has_cut = is_large && bytes <= 2 * self.bytes_at_cut;
+        ShardLoad {
+            bytes,
+            peak_bytes: self.peak.max(self.former_peak),
+            changes: self.rate.unwrap_or(0) / RATE_SECONDS,
+            cut: if has_cut { self.cut.clone() } else { None },
+            busy_cut: None,
+        }
+    }
 }
 
 impl Sizes {
@@ -129,6 +156,7 @@ impl Sizes {
     ) -> Vec<(u32, ShardLoad)> {
         self.follow_map(state);
         let millis = (state.now - self.measured_at).as_millis() as u64;
+        // A rate needs an interval, so without one the changes are left for the next measurement.
         let changes = if millis > 0 { Some(state.store.take_span_changes()) } else { None };
         self.measured_at = state.now;
         let is_new_period = state.now - self.period_began >= state.config.sharding.planner.peak_period;
@@ -144,8 +172,7 @@ impl Sizes {
                 shard.bytes = Some(counted[rank]);
             }
             if is_new_period {
-                shard.former_peak = shard.peak;
-                shard.peak = 0;
+                shard.begin_period();
             }
             let bytes = match shard.bytes {
                 Some(bytes) if state.holdings.held().covers(&shard.span) => bytes,
@@ -160,20 +187,12 @@ impl Sizes {
                 shard.add_rate(changes[rank] * RATE_MILLIS / millis);
             }
 
-            // A cut is old once the shard has grown by a quarter, and useless once it has doubled.
             let is_large = bytes >= cut_bytes_min;
-            has_old_cut |= is_large && bytes > shard.bytes_at_cut + shard.bytes_at_cut / 4;
-            let has_cut = is_large && bytes <= 2 * shard.bytes_at_cut;
-            let load = ShardLoad {
-                bytes,
-                peak_bytes: shard.peak.max(shard.former_peak),
-                changes: shard.rate.unwrap_or(0) / RATE_SECONDS,
-                cut: if has_cut { shard.cut.clone() } else { None },
-                busy_cut: None,
-            };
-            loads.push((rank as u32, load));
+            has_old_cut |= is_large && shard.is_cut_old(bytes);
+            loads.push((rank as u32, shard.load(bytes, is_large)));
         }
         if has_old_cut && may_split && !state.store.has_census() {
+            // This begins a new census of the same spans.
             expect_engine(state.store.count_spans(state.store.counted_starts().to_vec()));
         }
         loads

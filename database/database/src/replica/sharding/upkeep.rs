@@ -1,4 +1,8 @@
 //! The work on this member's own disk: it makes held keys durable, and clears dropped ones.
+//!
+//! A *persist* makes the applied entries durable in the store. *Dropped* keys are those that the
+//! member has given up, but not yet removed. They are not cleared while the store has *holes*,
+//! that is, while damage may have cost it keys or versions.
 
 use synod_machine::Output;
 use synod_storage::kv::Kv;
@@ -20,16 +24,20 @@ pub(super) fn persist_holdings<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>
     base.note_persisted(out);
     let State { config, map, holdings, .. } = &base.state;
     let persisted = &holdings.persisted;
-    let bytes_max = config.persist_bytes.min(config.sharding.log_bytes_max / LOG_BYTES_DIVISOR);
+    let lacks_plan = persisted.index < map.planned;
+
     // The leader counts a new copy only if it is durable up to the point where the log is
     // truncated. That point may move on before the leader has counted the copy, which must then
     // persist again.
     let is_awaited = |shard: &Shard| shard.replicas != shard.target && shard.target.contains(&config.me);
-    let is_due = persisted.index < map.planned
-        || (persisted.index < map.truncation && map.shards.iter().any(is_awaited))
-        || persisted.held != *holdings.held()
-        || base.persistence.entries >= config.persist_entries
-        || base.persistence.bytes > bytes_max;
+    let delays_copy = persisted.index < map.truncation && map.shards.iter().any(is_awaited);
+    let holds_other_keys = persisted.held != *holdings.held();
+
+    let bytes_max = config.persist_bytes.min(config.sharding.log_bytes_max / LOG_BYTES_DIVISOR);
+    let has_large_backlog =
+        base.persistence.entries >= config.persist_entries || base.persistence.bytes > bytes_max;
+
+    let is_due = lacks_plan || delays_copy || holds_other_keys || has_large_backlog;
     if is_due && !base.persistence.is_under_way() {
         base.begin_persist(out);
     }
@@ -64,5 +72,6 @@ pub(super) fn clear<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>) -> Sweep 
     if base.persistence.is_due_after_sweep(config) {
         base.begin_persist(out);
     }
+    // `None` means that the step has met damage.
     sweep.unwrap_or(Sweep::Unfinished)
 }

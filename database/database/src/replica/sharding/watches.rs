@@ -3,12 +3,14 @@
 //! The hub says which watches are *due*, because their keys may have changed
 //! (`watch/hub/remote.rs`). They wait in *lanes*: one for each run of shards, so that a shard which
 //! is away stalls no other watch. A lane has one *fetch* at a time, for all its watches that are at
-//! about the same revision.
+//! about the same revision. A shard is named by its *rank*, its place in the shard map.
 //!
 //! A fetch reads pages of history from each shard that may have changed, in one or more *parts*. It
 //! *lets out* the events, that is, feeds them to the watches, up to the revision that all parts
 //! have reached. A part that is ahead reads on until it has a whole page waiting for the others. So
-//! a fetch holds two pages for each part, or one revision if that is larger.
+//! a fetch holds two pages for each part, or one revision if that is larger. For example, if the
+//! next pages of two parts begin at the revisions 40 and 70, the events below 40 are let out. The
+//! first part then *holds the fetch back*, and is asked next.
 //!
 //! A page costs its source a walk through the changes of all its keys. So a part is all shards that
 //! one member is asked for, and a fetch over many shards has as few parts as it can.
@@ -50,13 +52,13 @@ const TURN_ENTRIES: u64 = 2_048;
 #[derive(Default)]
 pub(super) struct Watches {
     /// The entry of the plan to which all ranks of shards refer.
-    planned: Index,
+    plan_index: Index,
     /// The last revision whose changes are noted.
-    noted: Revision,
+    noted_revision: Revision,
     /// By rank, the last revision that may have changed a shard.
-    changed: BTreeMap<usize, Revision>,
+    shard_changed_at: BTreeMap<usize, Revision>,
     /// The last revision that may have changed all shards.
-    all_changed: Revision,
+    all_changed_at: Revision,
     lanes: BTreeMap<LaneKey, Lane>,
     /// The number of the newest fetch.
     last_fetch: u64,
@@ -107,6 +109,42 @@ struct Source {
     failed: BTreeSet<NodeId>,
 }
 
+/// The watches that share a new fetch, and what they need together.
+struct NearbyWatches {
+    watches: BTreeSet<Serial>,
+    spans: Vec<Span>,
+    /// The first revision that one of them lacks.
+    from: Revision,
+    /// Whether one of them wants previous values.
+    prev_kv: bool,
+}
+
+impl Lane {
+    /// Takes from the queue the watch that has waited longest, and those within `SHARED_REVISIONS`
+    /// of it. Watches that have ended are dropped. `None` if no open watch waits.
+    fn take_nearby(&mut self, hub: &Hub) -> Option<NearbyWatches> {
+        let Some(first) = self.waiting.iter().find_map(|serial| hub.wanted(*serial)) else {
+            self.waiting.clear();
+            return None;
+        };
+
+        let mut nearby =
+            NearbyWatches { watches: BTreeSet::new(), spans: Vec::new(), from: first.from, prev_kv: false };
+        self.waiting.retain(|serial| {
+            let Some(wanted) = hub.wanted(*serial) else { return false };
+            let is_near = (wanted.from - first.from).abs() <= SHARED_REVISIONS;
+            if is_near {
+                nearby.watches.insert(*serial);
+                nearby.spans.push(wanted.range.span());
+                nearby.from = nearby.from.min(wanted.from);
+                nearby.prev_kv |= wanted.prev_kv;
+            }
+            !is_near
+        });
+        Some(nearby)
+    }
+}
+
 impl Part {
     /// Whether the part's next page should be requested now. `from` is the first revision that its
     /// fetch has not let out.
@@ -133,10 +171,10 @@ impl Watches {
         if matches!(operation, Operation::LeaseRevoke { .. }) {
             return self.note_unknown_changes(&mut base.hub, revision);
         }
-        self.noted = revision;
+        self.noted_revision = revision;
         // No watch needs the details. One that begins later takes all shards for changed.
         if !base.hub.has_remote() {
-            self.all_changed = revision;
+            self.all_changed_at = revision;
             return;
         }
 
@@ -149,7 +187,7 @@ impl Watches {
                 Step::Delete(delete) => (delete.range.clone(), base.state.map.ranks(&delete.range.span())),
                 Step::Range(_) => continue,
             };
-            self.changed.extend(ranks.map(|rank| (rank, revision)));
+            self.shard_changed_at.extend(ranks.map(|rank| (rank, revision)));
             base.hub.touch(revision, &range);
         }
     }
@@ -157,10 +195,10 @@ impl Watches {
     /// Notes that the revisions up to this one may have changed any key, unless they are noted. The
     /// end of a lease makes such a revision, and a snapshot makes many.
     fn note_unknown_changes(&mut self, hub: &mut Hub, revision: Revision) {
-        if self.noted < revision {
-            hub.touch_all(self.noted + 1, revision);
-            self.noted = revision;
-            self.all_changed = revision;
+        if self.noted_revision < revision {
+            hub.touch_all(self.noted_revision + 1, revision);
+            self.noted_revision = revision;
+            self.all_changed_at = revision;
         }
     }
 
@@ -168,7 +206,7 @@ impl Watches {
     /// giving up a shard, have changed no key that is still watched.
     pub fn skip_to(&mut self, hub: &mut Hub, before: Revision, revision: Revision) {
         self.note_unknown_changes(hub, before);
-        self.noted = revision;
+        self.noted_revision = revision;
     }
 
     /// Makes watches local if this member holds all their keys, and remote otherwise. The local
@@ -184,11 +222,11 @@ impl Watches {
         let revision = base.state.store.revision();
         self.sort(base, revision);
         let mut due = base.hub.take_due();
-        if self.planned != base.state.map.planned {
+        if self.plan_index != base.state.map.planned {
             // The ranks have changed, so all watches get new lanes.
-            self.planned = base.state.map.planned;
-            self.all_changed = revision;
-            self.changed.clear();
+            self.plan_index = base.state.map.planned;
+            self.all_changed_at = revision;
+            self.shard_changed_at.clear();
             for lane in std::mem::take(&mut self.lanes).into_values() {
                 due.extend(lane.fetch.into_iter().flat_map(|fetch| fetch.watches).chain(lane.waiting));
             }
@@ -225,35 +263,17 @@ impl Watches {
 
     /// Begins a fetch for the watch that has waited longest in an idle lane, and for those near it.
     fn begin_fetch<K: Kv>(&mut self, base: &Base<K>, key: LaneKey) {
-        let Watches { lanes, changed, all_changed, last_fetch, .. } = self;
+        let Watches { lanes, shard_changed_at, all_changed_at, last_fetch, .. } = self;
         let Some(lane) = lanes.get_mut(&key).filter(|lane| lane.fetch.is_none()) else { return };
-
-        // The revision from which the first watch needs events. The watches near it leave the
-        // queue.
-        let mut near = None;
-        let mut watches = BTreeSet::new();
-        let mut spans = Vec::new();
-        let mut from = Revision::MAX;
-        let mut prev_kv = false;
-        lane.waiting.retain(|serial| {
-            let Some(wanted) = base.hub.wanted(*serial) else { return false };
-            let first_from = *near.get_or_insert(wanted.from);
-            let is_near = (wanted.from - first_from).abs() <= SHARED_REVISIONS;
-            if is_near {
-                watches.insert(*serial);
-                spans.push(wanted.range.span());
-                from = from.min(wanted.from);
-                prev_kv |= wanted.prev_kv;
-            }
-            !is_near
-        });
-        if watches.is_empty() {
+        let Some(NearbyWatches { watches, spans, from, prev_kv }) = lane.take_nearby(&base.hub) else {
             return;
-        }
+        };
 
+        // Only the shards that may have changed since `from` are asked.
         let keys = SpanSet::from_iter(spans);
         let to = base.state.store.revision();
-        let has_changed = |rank: &usize| *changed.get(rank).unwrap_or(&0).max(all_changed) >= from;
+        let has_changed =
+            |rank: &usize| *shard_changed_at.get(rank).unwrap_or(&0).max(all_changed_at) >= from;
         let ranks: Vec<usize> = (key.start..key.end).filter(has_changed).collect();
         let request = EventsRequest { spans: keys, from: EventCursor::at(from), to, prev_kv, bytes_max: 0 };
         let mut parts = divide(base, &ranks, &request, &BTreeSet::new());
@@ -287,7 +307,8 @@ impl Watches {
         }
     }
 
-    /// Takes the response for the part at `place` in the fetch with this `number`.
+    /// Takes the response for the part at `place` in the fetch with this `number`. It is `None` if
+    /// all members that were asked have failed.
     pub(super) fn take_events<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -299,7 +320,7 @@ impl Watches {
     ) {
         // Parts read ahead only while no other watch waits in the lane. Otherwise the fetch ends
         // early, and would drop what it has read ahead.
-        let is_alone = self.lanes.get(&key).is_some_and(|lane| lane.waiting.is_empty());
+        let is_queue_empty = self.lanes.get(&key).is_some_and(|lane| lane.waiting.is_empty());
         let Some(fetch) = self.open_fetch(key).filter(|fetch| fetch.number == number) else { return };
         let part = &mut fetch.parts[place];
         assert!(
@@ -312,7 +333,7 @@ impl Watches {
         match response {
             Some(Response::Events(EventPage { events, next })) if next > part.request.from => {
                 part.request.from = next;
-                part.reads_ahead = is_alone;
+                part.reads_ahead = is_queue_empty;
                 part.events.extend(events);
                 self.let_out(base, key, out);
             }
@@ -330,17 +351,7 @@ impl Watches {
                 fetch.parts.extend(parts);
             }
             Some(Response::Compacted(compacted)) => {
-                // The replicas have compacted this history, so the watches that need it end. A
-                // replica keeps compacted history for a moment, so those that need only later
-                // revisions may go on.
-                let from = part.request.from.revision;
-                let mut outputs = HubOutput::new();
-                for serial in fetch.watches.clone() {
-                    if base.hub.wanted(serial).is_some_and(|wanted| wanted.from <= from) {
-                        base.hub.cancel_remote(serial, compacted, base.state.store.revision(), &mut outputs);
-                    }
-                }
-                reply_to_watches(outputs, out);
+                cancel_compacted(base, &fetch.watches, part.request.from.revision, compacted, out);
                 self.end_fetch(base, key);
             }
             // No replica has answered, or a range tombstone is not expanded yet.
@@ -419,6 +430,24 @@ impl Watches {
     }
 }
 
+/// Ends the watches that need the revision `from`, which the replicas have compacted. A replica
+/// keeps compacted history for a moment, so those that need only later revisions may go on.
+fn cancel_compacted<K: Kv>(
+    base: &mut Base<K>,
+    watches: &BTreeSet<Serial>,
+    from: Revision,
+    compacted: Revision,
+    out: &mut Output<Node>,
+) {
+    let mut outputs = HubOutput::new();
+    for &serial in watches {
+        if base.hub.wanted(serial).is_some_and(|wanted| wanted.from <= from) {
+            base.hub.cancel_remote(serial, compacted, base.state.store.revision(), &mut outputs);
+        }
+    }
+    reply_to_watches(outputs, out);
+}
+
 /// Takes the events below the revision `end` from all parts, in the order in which they happened.
 fn take_events_before(parts: &mut [Part], end: Revision) -> Vec<Event> {
     let mut events = Vec::with_capacity(parts.iter().map(|part| part.events.len()).sum());
@@ -454,6 +483,7 @@ fn divide<K: Kv>(
     request: &EventsRequest,
     failed: &BTreeSet<NodeId>,
 ) -> Vec<Part> {
+    // `shares` has the shards for which one member is asked, and `others` has the rest.
     let cover = if ranks.len() <= SEPARATE_SHARDS_MAX {
         Cover { shares: BTreeMap::new(), others: ranks.to_vec() }
     } else {

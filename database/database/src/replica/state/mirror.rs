@@ -5,6 +5,10 @@
 //! its operation. A cluster that leads in its source's place retains the history that the source
 //! lacks, as the *way back*.
 //!
+//! A primary applies steps too, which its standbys send: their fences and their witnesses. A
+//! witness can *hold* history, so that it is retained. The way back is held by a witness that this
+//! cluster leaves in its own store, under the id of its move.
+//!
 //! Pages and revisions have numbers. One that was applied already does nothing, so the leader may
 //! repeat any proposal whose result it does not know.
 
@@ -71,11 +75,7 @@ impl<K: Kv> State<K> {
         batch: &mut Batch,
     ) -> Result<Reply, Damaged> {
         let reply = match &change.step {
-            _ if !self.moving.accepts(change) => OUTDATED,
-            Step::Begin { compacted, .. } if !self.may_start_over(*compacted) => OUTDATED,
-            Step::Overtaken { compacted } if self.store.revision() >= *compacted => OUTDATED,
-            Step::Fence(true) if self.map.is_divided() => OUTDATED,
-            &Step::Saved(revision) if revision != self.store.revision() => OUTDATED,
+            _ if self.is_step_outdated(change) => OUTDATED,
             // Only a standby that renews its witness names a `least` revision.
             &Step::Witness { revision, least, holds_history } => {
                 let standby = change.standby.expect("only a standby's witness is accepted");
@@ -101,6 +101,20 @@ impl<K: Kv> State<K> {
             self.empty_store(*compacted, batch);
         }
         Ok(reply)
+    }
+
+    /// Whether a step does not fit the state of the move, or that of the store.
+    fn is_step_outdated(&self, change: &MoveChange) -> bool {
+        if !self.moving.accepts(change) {
+            return true;
+        }
+        match change.step {
+            Step::Begin { compacted, .. } => !self.may_start_over(compacted),
+            Step::Overtaken { compacted } => self.store.revision() >= compacted,
+            Step::Fence(true) => self.map.is_divided(),
+            Step::Saved(revision) => revision != self.store.revision(),
+            _ => false,
+        }
     }
 
     /// Gives up all keys and leases, for a new copy whose history begins at `compacted`.
@@ -152,11 +166,11 @@ impl<K: Kv> State<K> {
     /// that no revision gets other content.
     fn may_start_over(&self, compacted: Revision) -> bool {
         let revision = self.store.revision();
-        let is_idle = self.moving.phase == Phase::Idle;
-        let least =
-            if is_idle || self.moving.next_page.is_some() { self.store.compacted() } else { revision + 1 };
+        let is_first_copy = self.moving.phase == Phase::Idle;
+        let has_whole_copy = !is_first_copy && self.moving.next_page.is_none();
+        let least = if has_whole_copy { revision + 1 } else { self.store.compacted() };
         let is_unused = revision == 1 && self.auth.users().next().is_none() && !self.map.is_divided();
-        (least..REVISION_MAX).contains(&compacted) && (is_unused || !is_idle)
+        (least..REVISION_MAX).contains(&compacted) && (is_unused || !is_first_copy)
     }
 
     /// Adds a page to the base, if it is the next one. An empty page ends the base.
@@ -168,7 +182,7 @@ impl<K: Kv> State<K> {
         }
 
         // A change without a key is no version. A restore has raised the source's revision with it.
-        let (marks, versions): (Vec<_>, Vec<_>) =
+        let (keyless, versions): (Vec<_>, Vec<_>) =
             changes.iter().cloned().partition(|change| change.kv.key.is_empty());
         match self.store.add_base(&versions) {
             Err(error) if !error.is_fatal() => {
@@ -179,9 +193,10 @@ impl<K: Kv> State<K> {
 
         let mut moving = MoveState::clone(&self.moving);
         moving.next_page = (!changes.is_empty()).then_some(page + 1);
-        // The saved copy stops counting once the new base is complete.
+        // A standby's saved copy of the former data stops counting once the new base is complete:
+        // `saved_revision` is `None` from then on.
         moving.proofs.saved = moving.saved_revision();
-        moving.marks.extend(marks);
+        moving.marks.extend(keyless);
         self.store_move(moving);
         Ok(Reply::Completed)
     }
@@ -195,11 +210,11 @@ impl<K: Kv> State<K> {
         batch: &mut Batch,
     ) -> Result<Reply, Damaged> {
         // The revision that has been mirrored already, and the highest one that can come next.
-        let (done, reachable) = match operation {
+        let (mirrored, reachable) = match operation {
             Operation::Compact { .. } => (self.store.compacted(), self.store.revision()),
             _ => (self.store.revision(), self.store.revision() + 1),
         };
-        if revision <= done {
+        if revision <= mirrored {
             return Ok(Reply::Completed);
         }
         if revision > reachable {
@@ -243,7 +258,8 @@ impl<K: Kv> State<K> {
                 moving.marks = Vec::new();
                 moving.enter(Phase::Copying, revision, "");
             }
-            // The steps of these three arms have been handled before, or never enter the log.
+            // The steps of these three arms are handled above or in `change_move`, or never enter
+            // the log.
             Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
             Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) | Step::Lapse { .. } => {}
             Step::HoldWayBack(_) => {}

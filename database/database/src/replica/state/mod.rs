@@ -64,8 +64,9 @@ pub(super) struct State<K: Kv> {
     pub lease_spans: LeaseSpans,
     /// Whether the store may have something to sweep.
     pub compacting: bool,
-    /// Whether damage has kept this member from beginning anew with a shard that an operator has
-    /// given up. No entry is applied until [`State::hold_abandoned`] has succeeded.
+    /// When an operator gives up a shard, its members clear it and then hold it as an empty one.
+    /// This is set if damage has interrupted that. No entry is applied until
+    /// [`State::hold_abandoned`] has succeeded.
     pub owes_abandoned: bool,
     /// What the entries did that a crash would make this member apply again.
     pub outcomes: FirstOutcomes,
@@ -111,9 +112,9 @@ impl<K: Kv> State<K> {
         };
 
         state.load()?;
-        // A crash may have interrupted the work on a shard that was given up at the newest
+        // A crash may have interrupted the clearing of a shard that was given up at the newest
         // revision.
-        if state.abandoned()?.iter().any(|(_, at)| *at == state.store.revision()) {
+        if state.abandoned()?.iter().any(|(_, given_up_at)| *given_up_at == state.store.revision()) {
             state.hold_abandoned();
             state.flush();
         }
@@ -121,8 +122,8 @@ impl<K: Kv> State<K> {
         Ok(state)
     }
 
-    /// Reads the metadata. Everything that an installed snapshot lacks is reset: the state of two
-    /// replicas must not be mixed.
+    /// Decodes the store's metadata into the fields, at a start and after a snapshot. Everything
+    /// that an installed snapshot lacks is reset: the state of two replicas must not be mixed.
     pub fn load(&mut self) -> Result<(), StoreError> {
         if let Some(bytes) = self.store.meta(META_POINT)? {
             let (point, level) = metadata::decode_point(bytes)
@@ -137,7 +138,7 @@ impl<K: Kv> State<K> {
 
         self.cluster.load(&self.store)?;
         self.sessions = decode_stored(self.store.meta(META_SESSIONS)?, "sessions")?.unwrap_or_default();
-        // A planted bug. It spares the load at a start, when there is no boot number yet.
+        // With this planted bug, the users are loaded only at a start, while `boot` is still 0.
         let keeps_users = self.config.flaws.snapshot_keeps_users && self.boot > 0;
         if !keeps_users {
             self.auth = AuthState::load(self.store.meta(META_STATE)?)?;

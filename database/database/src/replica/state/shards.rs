@@ -64,8 +64,11 @@ impl<K: Kv> State<K> {
     }
 
     /// The most bytes that the disk allows the store. On a full disk it is less than the store has,
-    /// by what the disk lacks. `None` if the disk has not been measured, or the quota is the lower
-    /// bound.
+    /// by what the disk lacks. `None` if the disk has not been measured, or allows at least as much
+    /// as the quota.
+    ///
+    /// For example, a store of 10 GiB on a disk with 4 GiB free above its minimum may grow to
+    /// 12 GiB, because each byte of the store takes about two on the disk.
     pub fn room_bytes(&self) -> Option<u64> {
         if self.disk.size_bytes == 0 {
             return None;
@@ -77,7 +80,8 @@ impl<K: Kv> State<K> {
             used.saturating_add((self.disk.free_bytes - self.disk.free_bytes_min()) / DISK_BYTES_FACTOR)
         };
         let quota = self.config.quota_bytes_max;
-        (quota == 0 || room < quota).then_some(room)
+        let has_no_quota = quota == 0;
+        (has_no_quota || room < quota).then_some(room)
     }
 
     /// Whether a snapshot that is taken now has keys. Otherwise it has only the shared state.
@@ -198,7 +202,8 @@ impl<K: Kv> State<K> {
 
         let before = self.store.revision();
         // A watch that has seen all revisions so far continues at the next one, which must be
-        // compacted. So the revision rises by two, and all history before it is compacted.
+        // compacted. So the revision rises by two, and all history before it is compacted. For
+        // example, a watch that has seen revision 10 asks for 11, and the store is compacted at 12.
         expect_engine(self.store.bump_revision(2));
         let compacted = self.store.compacted();
         assert!(compacted > before + 1, "expected a compaction beyond {before} + 1, found {compacted}");

@@ -2,6 +2,11 @@
 //!
 //! Shards are named by their ranks, and members by their places in `Layout::shares`. The *load* of
 //! a shard or a member is its number of changes in a second.
+//!
+//! A move by load narrows the *gap* between the loads of its giver and its taker. If they have 1000
+//! and 200 changes, the gap is 800, and a shard with 400 would close it. A shard with more than 100
+//! is worth its copy, and one with more than 600 overshoots. If the giver's busiest shard
+//! overshoots and no other move is worthwhile, that shard is split.
 
 use bytes::Bytes;
 use synod_machine::NodeId;
@@ -18,6 +23,27 @@ const LAST_RESORT_DIVISOR: i128 = 64;
 /// No shard is split for its load once there are this many times as many shards as a rebalance
 /// would make.
 const BUSY_SHARDS_FACTOR_MAX: usize = 4;
+
+/// A possible move by load, with the figures by which it is judged.
+struct LoadMove {
+    the_move: Move,
+    /// The load of the shard.
+    changes: i128,
+    /// The giver's load less the taker's, before the move.
+    gap: i128,
+}
+
+impl LoadMove {
+    /// Whether over half of the gap would open again on the other side.
+    fn overshoots(&self) -> bool {
+        self.changes > self.gap / 4 * 3
+    }
+
+    /// Whether the shard has more changes than the gap divided by `divisor`, but not too many.
+    fn helps(&self, divisor: i128) -> bool {
+        self.changes > self.gap / divisor && !self.overshoots()
+    }
+}
 
 impl Situation<'_> {
     /// Splits the shards that `is_due` accepts, if they have more than `bytes_max`.
@@ -89,43 +115,42 @@ impl Situation<'_> {
     /// busiest shard.
     pub(super) fn spread_load(self, layout: &Layout, from: usize) -> Result<Step, Obstacle> {
         let giver = &layout.shares[from];
-        let changes = |rank: usize| i128::from(layout.pieces[rank].changes);
-        let gap = |it: &Move| giver.changes - layout.shares[it.to].changes;
-        // The most changes that a moved shard may have. With more, over half of the gap would open
-        // again on the other side.
-        let changes_max = |it: &Move| gap(it) / 4 * 3;
-
-        let mut moves =
-            Vec::from_iter(giver.ranks.iter().flat_map(|rank| layout.moves_of(*rank, Some(from))));
-        moves.retain(|it| layout.crowding(*it) <= 0 && layout.is_harmless(*it));
-        // The idlest receivers come first, each with the shard that would close the gap best.
-        moves.sort_by_key(|it| (-gap(it), changes(it.rank).abs_diff(gap(it) / 2)));
-
+        let moves = load_moves(layout, from);
         let move_one = |divisor: i128| {
-            let helps =
-                |it: &&Move| gap(it) / divisor < changes(it.rank) && changes(it.rank) <= changes_max(it);
-            moves.iter().filter(helps).take(MOVES_MAX).find_map(|it| self.move_by_load(layout, *it, giver.id))
+            let helpful = moves.iter().filter(|it| it.helps(divisor));
+            helpful.take(MOVES_MAX).find_map(|it| self.move_by_load(layout, it.the_move, giver.id))
         };
         if let Some(step) = move_one(WORTHWHILE_DIVISOR) {
             return Ok(step);
         }
 
-        // No move is worthwhile. The busiest shard is split if it has too many changes to move.
-        // Otherwise the obstacle is named, unless a move of the last resort helps.
-        let rank = giver.ranks.iter().copied().max_by_key(|rank| changes(*rank)).ok_or(Obstacle::NoSource)?;
-        let obstacle = match moves.iter().find(|it| it.rank == rank) {
-            None if layout.pieces[rank].is_pinned => Obstacle::Pinned,
-            None => Obstacle::NoMember,
-            Some(best) if changes(rank) <= changes_max(best) => Obstacle::Uneven,
-            Some(_) if layout.pieces.len() >= BUSY_SHARDS_FACTOR_MAX * self.shards_wanted(layout) => {
-                Obstacle::ManyShards
-            }
-            Some(_) => match self.split_by_load(layout, rank) {
-                Some(step) => return Ok(Step { reason: Reason::BusyShard(giver.id, rank), ..step }),
-                None => Obstacle::Indivisible,
-            },
+        let busiest = giver.ranks.iter().copied().max_by_key(|rank| layout.pieces[*rank].changes);
+        let rank = busiest.ok_or(Obstacle::NoSource)?;
+        let best_move = moves.iter().find(|it| it.the_move.rank == rank);
+        match self.split_if_too_busy(layout, rank, best_move) {
+            Ok(step) => Ok(Step { reason: Reason::BusyShard(giver.id, rank), ..step }),
+            Err(obstacle) => move_one(LAST_RESORT_DIVISOR).ok_or(obstacle),
+        }
+    }
+
+    /// Splits a shard if even its best move overshoots. The error says why the shard is neither
+    /// moved nor split.
+    fn split_if_too_busy(
+        self,
+        layout: &Layout,
+        rank: usize,
+        best_move: Option<&LoadMove>,
+    ) -> Result<Step, Obstacle> {
+        let Some(best_move) = best_move else {
+            return Err(if layout.pieces[rank].is_pinned { Obstacle::Pinned } else { Obstacle::NoMember });
         };
-        move_one(LAST_RESORT_DIVISOR).ok_or(obstacle)
+        if !best_move.overshoots() {
+            return Err(Obstacle::Uneven);
+        }
+        if layout.pieces.len() >= BUSY_SHARDS_FACTOR_MAX * self.shards_wanted(layout) {
+            return Err(Obstacle::ManyShards);
+        }
+        self.split_by_load(layout, rank).ok_or(Obstacle::Indivisible)
     }
 
     /// The step for a move by load, unless the layout would then need a move by size.
@@ -193,6 +218,22 @@ impl Situation<'_> {
     }
 }
 
+/// The moves away from the member `from` that do no harm and cost no zone. The idlest takers come
+/// first, each with the shard that would close the gap best.
+fn load_moves(layout: &Layout, from: usize) -> Vec<LoadMove> {
+    let giver = &layout.shares[from];
+    let with_figures = |the_move: Move| LoadMove {
+        the_move,
+        changes: i128::from(layout.pieces[the_move.rank].changes),
+        gap: giver.changes - layout.shares[the_move.to].changes,
+    };
+    let all = giver.ranks.iter().flat_map(|rank| layout.moves_of(*rank, Some(from)));
+    let harmless = all.filter(|it| layout.crowding(*it) <= 0 && layout.is_harmless(*it));
+    let mut moves = Vec::from_iter(harmless.map(with_figures));
+    moves.sort_by_key(|it| (-it.gap, it.changes.abs_diff(it.gap / 2)));
+    moves
+}
+
 /// Moves a shard from the members `own` to the members `wanted`, and returns whether it did. If
 /// that would do harm, cost a zone, or have to wait for room, it takes its moves back.
 fn try_to_move(layout: &mut Layout, rank: usize, own: &[usize], wanted: &[usize]) -> bool {
@@ -203,6 +244,7 @@ fn try_to_move(layout: &mut Layout, rank: usize, own: &[usize], wanted: &[usize]
     let takers = wanted.iter().filter(|at| !own.contains(at));
 
     let made = layout.moves.len();
+    // The change in the number of pairs of copies that share a zone.
     let mut crowding = 0;
     for (from, to) in givers.zip(takers) {
         let the_move = Move { rank, from: Some(*from), to: *to };
@@ -215,6 +257,7 @@ fn try_to_move(layout: &mut Layout, rank: usize, own: &[usize], wanted: &[usize]
     }
 
     let has_moved = layout.moves.len() > made;
+    // The first stage has the moves whose takers have room before any old replica is dropped.
     let fits = has_moved && crowding <= 0 && layout.first_stage() == layout.moves.len();
     if !fits {
         layout.keep_moves(made);

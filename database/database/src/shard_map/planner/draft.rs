@@ -1,4 +1,13 @@
 //! From the leader's knowledge to a [`Layout`], and from the improved layout to a step.
+//!
+//! In the map, a shard's *replicas* are the members that hold it, and its *target* those that shall
+//! hold it. Its *rank* is its position there. The *signals* are what the leader knows of the
+//! members and the shards. The planner works in three stages:
+//! 1. It forecasts which members will be lost. The layout lacks them, and has a *piece* for each
+//!    shard, whose target has only the members that can be counted on.
+//! 2. The layout improves itself by *moves*, each from a *giver* to another member (`layout.rs`).
+//!    A move without a giver adds a copy.
+//! 3. The result becomes a *step*: a plan with new targets, and the reason for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -44,6 +53,8 @@ impl Planner {
         // The shards may have had their peaks at different times, so the sum of the peaks can be
         // more than they ever needed at once. Their growth is scaled down to the peak of the total.
         // Shards peak together before a compaction, but in turn if their keys form a queue.
+        // For example, two shards of 10 MB have each peaked at 30 MB, but their total at 40 MB.
+        // Their growth is 40 MB apart and 20 MB together, so each is expected to peak at 20 MB.
         let total = signals.total(|load| load.bytes);
         let growth_apart = u128::from(signals.total(|load| load.peak_bytes).saturating_sub(total)).max(1);
         let peak = self.peak_bytes.max(self.former_peak_bytes);
@@ -164,8 +175,7 @@ impl Forecast<'_> {
         let is_pause_over = is_due(Some(planner.rest(situation)), ahead);
         let is_urgent = is_repair || is_pause_over;
         let is_gone = |id: &NodeId| is_due(planner.deadlines(situation, *id).absent, ahead);
-        // Whether the shard would wait for this member in vain.
-        let holds_up = |id: &NodeId| {
+        let is_awaited_in_vain = |id: &NodeId| {
             let is_receiver = !replicas.contains(id);
             if lacks_majority {
                 // A copy to a full disk would stall its receiver.
@@ -175,7 +185,7 @@ impl Forecast<'_> {
             }
         };
         let mut target = shard.target.clone();
-        target.retain(|id| members.contains_key(id) && !holds_up(id));
+        target.retain(|id| members.contains_key(id) && !is_awaited_in_vain(id));
 
         // A sound replica that was to give up the shard can fill a gap without a copy.
         let gaps = copies - target.len();
@@ -240,16 +250,16 @@ impl Situation<'_> {
 
         // The reason is a placeholder until the shards are counted.
         let mut step = self.step_to(layout, Reason::TooFewCopies(0));
-        let mut count = 0;
+        let mut changed_shards = 0;
         for rank in layout.ranks().filter(|rank| after.target(*rank) != layout.target(*rank)) {
             let target = after.target(rank);
             let majority = self.map.copies as usize / 2 + 1;
             assert!(target.len() >= majority, "expected {majority} copies to stay, found {target:?}");
             let (_, planned) = &mut step.plan.shards[rank];
             *planned = target;
-            count += 1;
+            changed_shards += 1;
         }
-        (count > 0).then_some(Step { reason: Reason::Spare(givers, count), ..step })
+        (changed_shards > 0).then_some(Step { reason: Reason::Spare(givers, changed_shards), ..step })
     }
 
     /// The step to a layout. A lost replica stays until another takes its place, since it may
@@ -261,10 +271,11 @@ impl Situation<'_> {
         for rank in layout.ranks().filter(|rank| !layout.pieces[*rank].lacks_source) {
             let Shard { replicas, target, .. } = &self.map.shards[rank];
             let new = layout.target(rank);
-            // The lost replicas are those that the forecast has dropped, before any move.
+            // A replica that leaves is lost if the forecast had dropped it before any move.
             let dropped = replicas - &new;
             let mut lost = Vec::from_iter(&dropped - &layout.pieces[rank].target);
             // Those in the best condition stay first, and among them those of the present target.
+            // Conditions are ordered from `Sound` to `Absent`, and `false` is before `true`.
             lost.sort_by_key(|id| (self.signals.condition(id), !target.contains(id)));
             let gaps = target.len().min(plan.copies as usize).saturating_sub(new.len());
             let (_, planned) = &mut plan.shards[rank];

@@ -5,7 +5,17 @@
 //! [`Obstacles`]. A plan names the map on which it rests, so the planner cannot collide with an
 //! operator or with a former leader. Only a repair changes a plan that is still being carried out.
 //!
-//! # Why it comes to rest
+//! # Which step comes first
+//! A *repair* restores copies, empties a leaving member or makes room. A step of *upkeep* is only a
+//! preference: for zones, sizes, the balance or the load. Each step has a wait, and the one with
+//! the shortest wait is advised. To find a repair that is not due yet, the planner forecasts the
+//! layout at the times when it will give up on a member.
+//!
+//! After a plan that it has not made itself, the planner takes a *rest* (`PlannerConfig::rest`),
+//! during which most upkeep and some repairs wait. A step for the load waits that long after any
+//! plan.
+//!
+//! # Why its steps come to an end
 //! Each move lowers the measure of the [layout](super::layout), or prepares a merge, or evens out
 //! the load without calling for a move by size. Sizes include the recent peaks of the history, so
 //! compactions do not make them swing. A merged shard has less than half the size at which a shard
@@ -377,6 +387,16 @@ impl Situation<'_> {
         })
     }
 
+    /// The first step for the sizes of shards, the zones or the balance.
+    fn upkeep_by_size(self, layout: &Layout) -> Option<Step> {
+        let bytes_max = self.split_bytes(layout, layout.quotas().median);
+        self.merge(layout)
+            .or_else(|| self.improve(layout, Aim::Zones, MOVES_MAX))
+            .or_else(|| self.split(layout, bytes_max, |rank| !layout.pieces[rank].is_pinned))
+            .or_else(|| self.gather(layout))
+            .or_else(|| self.improve(layout, Aim::Balance, MOVES_MAX))
+    }
+
     /// A split that may unblock a repair for which no member has room.
     fn split_for_room(self, layout: &Layout) -> Option<Step> {
         let bytes_max = self.split_bytes(layout, layout.quotas().least);
@@ -391,7 +411,9 @@ impl Situation<'_> {
         // for a missing copy or a leaving member.
         let step = self.split(layout, bytes_max, |_| true)?;
         let is_blocked = |rank: usize| {
-            let is_urgent = |need: Need| need.aim < Aim::Room && layout.has_taker_for_part(&need);
+            let is_urgent = |need: Need| {
+                matches!(need.aim, Aim::Copies | Aim::Evacuation) && layout.has_taker_for_part(&need)
+            };
             !layout.pieces[rank].lacks_source && layout.need(rank).is_some_and(is_urgent)
         };
         layout.ranks().any(is_blocked).then_some(step)
@@ -418,14 +440,14 @@ impl Planner {
         (step, obstacles)
     }
 
-    /// The time that is left of the pause after the last plan; zero if this planner has made that
+    /// The time that is left of the rest after the last plan; zero if this planner has made that
     /// plan.
     fn rest(&self, situation: Situation<'_>) -> Duration {
-        if self.last_plan.is_own { Duration::ZERO } else { self.pause(situation) }
+        if self.last_plan.is_own { Duration::ZERO } else { self.rest_after_any_plan(situation) }
     }
 
-    /// The time that is left of the pause after the last plan, whoever has made it.
-    fn pause(&self, situation: Situation<'_>) -> Duration {
+    /// The time that is left of the rest after the last plan, whoever has made it.
+    fn rest_after_any_plan(&self, situation: Situation<'_>) -> Duration {
         situation.config.rest.saturating_sub(self.now - self.last_plan.seen_at)
     }
 
@@ -439,7 +461,7 @@ impl Planner {
             return None;
         }
 
-        // The moments to look at, as times from now: now, the end of the pause, and the deadlines
+        // The moments to look at, as times from now: now, the end of the rest, and the deadlines
         // of the members.
         let mut waits = BTreeSet::from([Duration::ZERO, self.rest(situation)]);
         for id in situation.signals.members.keys() {
@@ -460,11 +482,15 @@ impl Planner {
             None => situation.shed(&layout).or_else(|| situation.split_for_room(&layout))?,
         };
 
-        // An operator may be about to add the missing copies, but a single one cannot wait.
-        let is_exposed = situation.map.copies > 1 && layout.pieces.iter().any(|piece| piece.has_one_copy);
-        let is_early =
-            wait < self.rest(situation) && matches!(step.reason, Reason::TooFewCopies(_)) && !is_exposed;
-        (!is_early).then_some(Step { wait, ..step })
+        // During the rest, an operator may be about to add the missing copies. But a shard with a
+        // single copy cannot wait for that.
+        let has_single_copy =
+            situation.map.copies > 1 && layout.pieces.iter().any(|piece| piece.has_one_copy);
+        let is_resting = wait < self.rest(situation);
+        if is_resting && matches!(step.reason, Reason::TooFewCopies(_)) && !has_single_copy {
+            return None;
+        }
+        Some(Step { wait, ..step })
     }
 
     /// The first step that is only a preference: for zones, for the sizes of shards, for the
@@ -474,36 +500,38 @@ impl Planner {
             return None;
         }
         let layout = &self.layout(situation, Some(Duration::ZERO));
-        // After a split by load, the pause lets the changes of the parts be counted. Otherwise
-        // there is no pause while some member is tight.
-        let wait = if self.last_plan.is_by_load {
-            self.pause(situation)
+        let wait = self.upkeep_wait(situation, layout);
+        if situation.mode != AutoMode::On {
+            return situation.improve(layout, Aim::Zones, MOVES_MAX).map(|step| Step { wait, ..step });
+        }
+        match situation.upkeep_by_size(layout) {
+            Some(step) => Some(Step { wait, ..step }),
+            None => self.upkeep_by_load(situation, layout),
+        }
+    }
+
+    /// The wait of a step of upkeep, other than one for the load.
+    fn upkeep_wait(&self, situation: Situation<'_>, layout: &Layout) -> Duration {
+        // After a split by load, the rest lets the changes of the parts be counted. Otherwise there
+        // is no rest while some member is tight.
+        if self.last_plan.is_by_load {
+            self.rest_after_any_plan(situation)
         } else if layout.shares.iter().any(Share::is_tight) {
             Duration::ZERO
         } else {
             self.rest(situation)
-        };
-        if situation.mode != AutoMode::On {
-            return situation.improve(layout, Aim::Zones, MOVES_MAX).map(|step| Step { wait, ..step });
         }
+    }
 
-        let bytes_max = situation.split_bytes(layout, layout.quotas().median);
-        let by_size = situation
-            .merge(layout)
-            .or_else(|| situation.improve(layout, Aim::Zones, MOVES_MAX))
-            .or_else(|| situation.split(layout, bytes_max, |rank| !layout.pieces[rank].is_pinned))
-            .or_else(|| situation.gather(layout))
-            .or_else(|| situation.improve(layout, Aim::Balance, MOVES_MAX));
-        if let Some(step) = by_size {
-            return Some(Step { wait, ..step });
-        }
-
-        let by_load = layout.shares.iter().enumerate().filter_map(|(at, share)| {
+    /// The earliest step that relieves a member with too many changes. It is due when that load has
+    /// lasted long enough, and the rest after the last plan is over.
+    fn upkeep_by_load(&self, situation: Situation<'_>, layout: &Layout) -> Option<Step> {
+        let steps = layout.shares.iter().enumerate().filter_map(|(at, share)| {
             let left = self.timers.get(&share.id)?.busy.until(situation.config.load_lasts)?;
             let step = situation.spread_load(layout, at).ok()?;
-            Some(Step { wait: left.max(self.pause(situation)), ..step })
+            Some(Step { wait: left.max(self.rest_after_any_plan(situation)), ..step })
         });
-        by_load.min_by_key(|step| step.wait)
+        steps.min_by_key(|step| step.wait)
     }
 
     /// The time that is left of a member's announced absence; `None` if it has none.
@@ -529,7 +557,7 @@ impl Layout {
 
     /// Whether a need is for copies or for room, and a member with some room would take the shard.
     fn has_taker_for_part(&self, need: &Need) -> bool {
-        need.aim <= Aim::Room
+        matches!(need.aim, Aim::Copies | Aim::Evacuation | Aim::Room)
             && need.moves.iter().any(|&the_move| {
                 let taker = &self.shares[the_move.to];
                 let has_some_room = !taker.is_nearly_full() && !taker.member.lacks_room;

@@ -4,6 +4,10 @@
 //! A member whose timer has reached the limit is due for a replacement. If that has happened more
 //! than once, it is suspect during a *probation*, for which it has to stay sound. In the methods of
 //! [`Timers`], `limit` is [`PlannerConfig::replace_after`], the time until a replacement.
+//!
+//! For example, with a limit of 5 minutes, a member that is absent for 4 minutes and then back for
+//! 2 has 3 minutes on its timer `failed`. Its probation is 20 minutes after it was due for the
+//! second time, 80 after the third, and 320 after any further one.
 
 use std::time::Duration;
 
@@ -102,25 +106,32 @@ impl Timers {
         let Sample { now, passed, condition, patience, is_excused, is_busy } = sample;
         let limit = config.replace_after;
         let is_absent = condition == Absent;
+        // The variants of `Condition` are ordered from the best to the worst.
         let has_failed = condition > Behind;
         // It has failed neither at the observation before nor at this one.
         let has_stayed_sound = !self.failed.is_running() && !has_failed;
 
-        let mut is_relapse = false;
+        let is_relapse = is_absent && self.returned_at.is_some_and(|at| now - at < limit);
         if is_absent {
-            let returned_at = self.returned_at.take();
-            is_relapse = returned_at.is_some_and(|at| now - at < limit);
+            self.returned_at = None;
         } else if self.absent.is_running() {
             self.returned_at = Some(now);
         }
 
-        let is_behind = condition == Behind && !is_excused;
-        let is_busy = is_busy.unwrap_or(self.busy.is_running());
-        // The last argument is the divisor: 1 or more lets a timer run up, and 0 lets it run down.
-        self.failed.run(passed, passed / 2, limit, if has_failed { patience } else { 0 });
-        self.absent.run(passed, passed / 2, config.replace_majority_after, is_absent.into());
-        self.behind.run(passed, passed.saturating_mul(CAUGHT_UP_FACTOR), limit, is_behind.into());
-        self.busy.run(passed, passed / 2, config.load_lasts, is_busy.into());
+        // Each timer runs up or down, as the observation before has set it.
+        self.failed.pass(passed, passed / 2, limit);
+        self.absent.pass(passed, passed / 2, config.replace_majority_after);
+        self.behind.pass(passed, passed.saturating_mul(CAUGHT_UP_FACTOR), limit);
+        self.busy.pass(passed, passed / 2, config.load_lasts);
+
+        // This observation decides how the time up to the next one counts.
+        self.failed.set_running(has_failed);
+        self.failed.slow_down(patience);
+        self.absent.set_running(is_absent);
+        self.behind.set_running(condition == Behind && !is_excused);
+        if let Some(is_busy) = is_busy {
+            self.busy.set_running(is_busy);
+        }
 
         if is_excused {
             // An announced absence may be the repair, so the member begins anew.
@@ -180,15 +191,24 @@ impl Timer {
         self.divisor > 0
     }
 
-    /// Adds the time `up` if the condition has held since the last call, and takes `down` off if
-    /// not. The sum stops at `limit`. The new `divisor` counts from now on.
-    fn run(&mut self, up: Duration, down: Duration, limit: Duration, divisor: u32) {
+    /// Says whether the condition holds from now on.
+    fn set_running(&mut self, is_running: bool) {
+        self.divisor = u32::from(is_running);
+    }
+
+    /// Makes a running timer take `factor` times as long, until the next call of `set_running`.
+    fn slow_down(&mut self, factor: u32) {
+        self.divisor *= factor;
+    }
+
+    /// Adds the time `up` if the timer is running, and takes `down` off if not. The sum stops at
+    /// `limit`.
+    fn pass(&mut self, up: Duration, down: Duration, limit: Duration) {
         self.sum = if self.is_running() {
             self.sum.saturating_add(up / self.divisor).min(limit)
         } else {
             self.sum.saturating_sub(down)
         };
-        self.divisor = divisor;
     }
 }
 
@@ -212,6 +232,7 @@ impl Planner {
             };
         }
 
+        // The peak of the shards' bytes is kept for the present period and the one before.
         if now - self.period_began >= config.peak_period {
             self.former_peak_bytes = self.peak_bytes;
             self.peak_bytes = 0;
@@ -240,6 +261,7 @@ impl Planner {
         let changes_max = config.changes_min.max(all_changes.saturating_mul(3) / (2 * holders));
 
         for (id, member) in &signals.members {
+            // This planted bug excuses a member whenever it is not absent.
             let forgets = member.condition != Absent && flaw == Some(ShardFlaw::PlannerForgetsCrashes);
             let sample = Sample {
                 now: self.now,
@@ -247,7 +269,7 @@ impl Planner {
                 condition: member.condition,
                 patience: if signals.is_zone_absent(member) { ZONE_PATIENCE } else { 1 },
                 is_excused: forgets || self.away_for(*id).is_some(),
-                is_busy: is_measured.then(|| changes.get(id) > Some(&changes_max)),
+                is_busy: is_measured.then(|| changes.get(id).is_some_and(|sum| *sum > changes_max)),
             };
             self.timers.entry(*id).or_default().advance(sample, config);
         }

@@ -3,7 +3,7 @@
 //! A page of history is read once for all watches that need it. Every second page is for the watch
 //! that is furthest behind, so that it reaches the others and then shares their pages. The
 //! remaining pages are for the watch that has waited longest, so an old watch cannot hold back a
-//! recent one.
+//! recent one. A `WatchKey` names a watch, and has nothing to do with the keys of the store.
 //!
 //! A page fails if one of its keys is damaged, or has *deferred* events: those of a range
 //! tombstone, which are not in the history yet. Then its watches are divided into halves, until
@@ -20,7 +20,14 @@ use crate::shard_map::SpanSet;
 struct Group {
     /// The first revision of the page.
     from: Revision,
-    keys: Vec<WatchKey>,
+    watches: Vec<WatchKey>,
+}
+
+/// The result of reading a page without an error.
+enum PageRead {
+    Delivered,
+    /// The first revision of the page has deferred events, so there is no page yet.
+    Deferred,
 }
 
 impl Hub {
@@ -52,26 +59,29 @@ impl Hub {
         let mut stalled = BTreeSet::new();
         // The parts of groups whose page has failed. They are tried before any new group.
         let mut halves = Vec::new();
-        while let Some(Group { from, keys }) = halves.pop().or_else(|| self.next_group(&stalled)) {
+        while let Some(Group { from, watches }) = halves.pop().or_else(|| self.next_group(&stalled)) {
             if pages == 0 {
                 return true;
             }
-            match self.read_page(history, from, &keys, out) {
-                Ok(true) => pages -= 1,
-                // The page is not in the history yet, and dividing the group would help none of it.
-                Ok(false) if self.wait_alike(&keys, from) => stalled.extend(keys),
-                Err(error) if keys.len() == 1 => self.cancel(keys[0], error, history.revision(), out),
-                Ok(false) | Err(_) => halves.extend(self.halve(Group { from, keys })),
+            match self.read_page(history, from, &watches, out) {
+                Ok(PageRead::Delivered) => pages -= 1,
+                // Dividing the group would help none of its watches.
+                Ok(PageRead::Deferred) if self.wait_alike(&watches, from) => stalled.extend(watches),
+                Err(error) if watches.len() == 1 => self.cancel(watches[0], error, history.revision(), out),
+                Ok(PageRead::Deferred) | Err(_) => halves.extend(self.halve(Group { from, watches })),
             }
         }
         false
     }
 
     /// Divides a group in two, keeping only the watches that need the very beginning of its page.
-    fn halve(&self, Group { from, mut keys }: Group) -> Vec<Group> {
-        keys.retain(|key| self.watch(*key).is_some_and(|watch| watch.next == from));
-        keys.sort_by_cached_key(|key| self.watch(*key).map(|watch| (watch.deferred, &watch.range.key)));
-        keys.chunks(keys.len().div_ceil(2)).map(|half| Group { from, keys: half.to_vec() }).collect()
+    fn halve(&self, Group { from, mut watches }: Group) -> Vec<Group> {
+        watches.retain(|key| self.watch(*key).is_some_and(|watch| watch.next == from));
+        // Watches with the same deferred revision, and then those of neighbouring keys, tend to
+        // stay in one half.
+        watches.sort_by_cached_key(|key| self.watch(*key).map(|watch| (watch.deferred, &watch.range.key)));
+        let half_length = watches.len().div_ceil(2);
+        watches.chunks(half_length).map(|half| Group { from, watches: half.to_vec() }).collect()
     }
 
     /// Whether all of a group need the same range tombstone at `from`, or the very same page.
@@ -95,43 +105,47 @@ impl Hub {
     /// The first revision of the next page, and the watches that it may reach.
     fn next_group(&self, stalled: &BTreeSet<WatchKey>) -> Option<Group> {
         let ready: Vec<_> = self.ready().filter(|(key, _)| !stalled.contains(key)).collect();
-        // For an even page all turns are equal, so the watch that is furthest behind wins. For an
-        // odd page, the one that has waited longest does.
-        let turn = |watch: &Watch| if self.pages.is_multiple_of(2) { 0 } else { watch.waits_since };
-        let (_, from) = ready.iter().map(|(_, watch)| (turn(watch), watch.next)).min()?;
+        let candidates = ready.iter().map(|(_, watch)| *watch);
+        let is_turn_of_furthest = self.pages.is_multiple_of(2);
+        let chosen = if is_turn_of_furthest {
+            candidates.min_by_key(|watch| watch.next)
+        } else {
+            candidates.min_by_key(|watch| (watch.waits_since, watch.next))
+        };
+        let from = chosen?.next;
         let reach = from..from + HistoryLimits::default().changes_max as Revision;
         let near = ready.into_iter().filter(|(_, watch)| reach.contains(&watch.next));
-        Some(Group { from, keys: near.map(|(key, _)| key).collect() })
+        Some(Group { from, watches: near.map(|(key, _)| key).collect() })
     }
 
-    /// Gives a group the page that begins at `from`. Returns whether the history has that page yet.
+    /// Gives a group the page that begins at `from`.
     fn read_page(
         &mut self,
         history: &impl History,
         from: Revision,
         group: &[WatchKey],
         out: &mut HubOutput,
-    ) -> Result<bool, StoreError> {
+    ) -> Result<PageRead, StoreError> {
         let revision = history.revision();
         let watches = group.iter().filter_map(|key| self.watch(*key));
-        let keys: SpanSet = watches.clone().map(|watch| watch.range.span()).collect();
-        let (events, end) = match keys.spans() {
+        let watched: SpanSet = watches.clone().map(|watch| watch.range.span()).collect();
+        let (events, end) = match watched.spans() {
             [] => (Vec::new(), revision + 1),
             spans => history.events_within(spans, from, watches.clone().any(|watch| watch.prev_kv))?,
         };
         assert!(end >= from, "expected a page that ends at revision {from} or later, found {end}");
         if end == from {
-            return Ok(false);
+            return Ok(PageRead::Deferred);
         }
 
         self.pages += 1;
         let is_reached = |key: &WatchKey| self.watch(*key).is_some_and(|watch| watch.next < end);
         let reached: BTreeSet<WatchKey> = group.iter().copied().filter(is_reached).collect();
-        let slow = self.deliver(&events, |key| reached.contains(key), revision, Some(revision), out);
-        for key in reached.difference(&slow) {
+        let without_room = self.deliver(&events, |key| reached.contains(key), revision, Some(revision), out);
+        for key in reached.difference(&without_room) {
             self.advance(*key, end, revision);
         }
-        Ok(true)
+        Ok(PageRead::Delivered)
     }
 
     /// Notes that a watch has all events before `next`. It is synced if that is beyond the store's

@@ -4,6 +4,11 @@
 //! sends these events to the synced local watches. `catch_up.rs` feeds the local watches that are
 //! behind, and `remote.rs` has the watches of keys that other members hold. The [parent
 //! module](super) defines these terms.
+//!
+//! A client has one *stream* for its watches, and gets *outputs* on it. The stream *has room* while
+//! the outputs that the client has not taken are below their limits. Without room, a synced watch
+//! falls behind at its next event. A client may also ask for *progress*: an output that names a
+//! revision up to which it has all events, of one watch or of the whole stream.
 
 mod catch_up;
 mod remote;
@@ -66,8 +71,8 @@ struct Stream {
     /// Progress must not be below this revision: the client knows it, or has asked at it.
     progress_min: Revision,
     untaken: Untaken,
-    /// Unanswered progress requests, of a watch or of the stream: a repeated request gets one
-    /// answer.
+    /// Unanswered progress requests, of a watch or, with `None`, of the stream. A repeated request
+    /// gets one answer.
     progress_asked: BTreeSet<Option<WatchId>>,
 }
 
@@ -208,6 +213,7 @@ impl Hub {
     /// Sends the events of the new revisions up to `revision` to their watches. The events are in
     /// the order of their changes, and a watch gets all of its own as one output.
     pub fn publish(&mut self, revision: Revision, events: &[Event], out: &mut HubOutput) {
+        // The set is taken out meanwhile, because `deliver` borrows the whole hub.
         let behind = std::mem::take(&mut self.behind);
         let slow = self.deliver(events, |key| !behind.contains(key), revision, None, out);
         self.behind = behind;
@@ -227,9 +233,10 @@ impl Hub {
         out: &mut HubOutput,
     ) -> BTreeSet<WatchKey> {
         let mut slow = BTreeSet::new();
-        for (members, matched) in self.index.matches(events) {
+        // Each turn is for one watched key or range, with its watches and its events.
+        for (watchers, matched) in self.index.matches(events) {
             let mut shared = SharedEvents::new();
-            for key in members.into_iter().filter(&chosen) {
+            for key in watchers.into_iter().filter(&chosen) {
                 let WatchKey { stream, id } = key;
                 let Some(state) = self.streams.get_mut(&stream) else { continue };
                 let Some(watch) = state.watches.get_mut(&id) else { continue };
@@ -259,9 +266,11 @@ impl Hub {
     /// history later, and watches that want them wait for it.
     pub fn publish_later(&mut self, revision: Revision, deleted: &KeyRange) {
         for key in self.index.meeting(deleted) {
-            if self.watch(key).is_some_and(|watch| revision >= watch.next && !watch.no_delete)
-                && let Some(watch) = self.fall_behind(key, revision)
-            {
+            let wants_them = self.watch(key).is_some_and(|watch| revision >= watch.next && !watch.no_delete);
+            if !wants_them {
+                continue;
+            }
+            if let Some(watch) = self.fall_behind(key, revision) {
                 watch.deferred = Some(revision);
             }
         }
@@ -327,15 +336,16 @@ impl Hub {
         self.remove(key);
         out.push((stream, WatchOutput::Created { id, revision }));
 
-        // As in etcd, where -1 is the compacted revision until the first compaction.
+        // As in etcd, the compacted revision is -1 until the first compaction.
         let compacted = if history.compacted() == 0 { -1 } else { history.compacted() };
         // Only a negative start is refused here. A local watch with a compacted start is canceled
         // when it tries to catch up.
-        if start_revision < compacted.min(0) {
+        if start_revision < 0 && start_revision < compacted {
             out.push(key.canceled(revision, WatchEnd::Compacted(compacted)));
             return;
         }
 
+        // Without a positive start, the watch gets only new events.
         let next = if start_revision <= 0 { revision + 1 } else { start_revision };
         let watch = Watch {
             range,
@@ -348,7 +358,8 @@ impl Hub {
             waits_since: self.pages,
         };
         self.streams.entry(stream).or_default().progress_min = revision;
-        if self.remote.holds(&watch.range) {
+        let is_local = self.remote.holds(&watch.range);
+        if is_local {
             self.add_local(key, watch, revision);
         } else if next < compacted {
             // Replicas keep compacted history for a moment, but only for the existing watches.

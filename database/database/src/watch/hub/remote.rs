@@ -4,6 +4,10 @@
 //! they *touch* it. A remote watch is synced until it is touched. Then it is *due*, and the replica
 //! fetches its events from other members and feeds it, until it has passed its last touch. So a
 //! watch that nothing touches costs no message, and no compaction can cancel it.
+//!
+//! For example, the revisions 10 and 12 touch a synced watch. It is then due from 10 on. A fetch
+//! that covers 10 and 11 leaves it due, and one that covers 12 too makes it synced again. A due
+//! watch whose client has no room is *blocked*: it is not fed until the client takes some output.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +46,7 @@ struct RemoteWatch {
     watch: Watch,
     /// The last revision that has touched it.
     touched: Revision,
-    /// As [`Stream::progress_min`].
+    /// The least revision that may be reported as its progress, as in [`Stream::progress_min`].
     progress_min: Revision,
 }
 
@@ -94,14 +98,15 @@ impl Remote {
     /// local and the synced watches have them up to `revision`. `None` if a remote watch has not
     /// reached the least revision that may be reported.
     pub fn progress(&self, stream: &Stream, id: Option<WatchId>, revision: Revision) -> Option<Revision> {
-        let behind =
+        let if_behind =
             |serial: &Serial| if self.synced.contains(serial) { None } else { self.watches.get(serial) };
         let Some(id) = id else {
-            let each_reached = stream.remote.values().filter_map(behind).map(|remote| remote.watch.next - 1);
+            let each_reached =
+                stream.remote.values().filter_map(if_behind).map(|remote| remote.watch.next - 1);
             let reached = each_reached.fold(revision, Ord::min);
             return (reached >= stream.progress_min).then_some(reached);
         };
-        let Some(remote) = stream.remote.get(&id).and_then(behind) else { return Some(revision) };
+        let Some(remote) = stream.remote.get(&id).and_then(if_behind) else { return Some(revision) };
         let reached = remote.watch.next - 1;
         (reached >= remote.progress_min).then_some(reached)
     }
@@ -110,8 +115,13 @@ impl Remote {
     fn touch(&mut self, serial: Serial, first: Revision, last: Revision) {
         let Some(remote) = self.watches.get_mut(&serial) else { return };
         remote.touched = last;
-        if last >= remote.watch.next.max(first) && self.synced.remove(&serial) {
-            remote.watch.next = remote.watch.next.max(first);
+        let first_wanted = remote.watch.next.max(first);
+        if last < first_wanted {
+            return;
+        }
+        let was_synced = self.synced.remove(&serial);
+        if was_synced {
+            remote.watch.next = first_wanted;
             self.due.push(serial);
         }
     }
@@ -126,15 +136,16 @@ impl Hub {
         }
         self.remote.held = Some(held.clone());
 
-        let mut lost = Vec::new();
+        // The local watches with a key that is no longer held become remote.
+        let mut unheld = Vec::new();
         for (&stream, state) in &self.streams {
             for (&id, watch) in &state.watches {
                 if !self.remote.holds(&watch.range) {
-                    lost.push((WatchKey { stream, id }, watch.clone()));
+                    unheld.push((WatchKey { stream, id }, watch.clone()));
                 }
             }
         }
-        for (key, mut watch) in lost {
+        for (key, mut watch) in unheld {
             if !self.behind.contains(&key) {
                 watch.next = watch.next.max(published + 1);
             }
@@ -190,9 +201,16 @@ impl Hub {
         revision: Revision,
         out: &mut HubOutput,
     ) {
-        for (members, matched) in self.remote.index.matches(fetched.events) {
+        self.send_fetched(watches, fetched, out);
+        self.advance_fed(watches, fetched.end, revision, out);
+    }
+
+    /// Sends each of `watches` its events. One whose client has no room is blocked instead, and
+    /// leaves the set.
+    fn send_fetched(&mut self, watches: &mut BTreeSet<Serial>, fetched: &Fetched<'_>, out: &mut HubOutput) {
+        for (serials, matched) in self.remote.index.matches(fetched.events) {
             let mut shared = SharedEvents::new();
-            for serial in members {
+            for serial in serials {
                 if !watches.contains(&serial) {
                     continue;
                 }
@@ -214,14 +232,24 @@ impl Hub {
                 out.push((*stream, WatchOutput::Events { id: *id, revision: fetched.revision, events }));
             }
         }
+    }
 
-        // Those that are left have the whole run now.
+    /// Notes that `watches` have all their events before the revision `end`. Those that have passed
+    /// their last touch are synced, and leave the set.
+    fn advance_fed(
+        &mut self,
+        watches: &mut BTreeSet<Serial>,
+        end: Revision,
+        revision: Revision,
+        out: &mut HubOutput,
+    ) {
         let mut streams: BTreeSet<RequestId> = BTreeSet::new();
         watches.retain(|serial| {
             let Some(remote) = self.remote.watches.get_mut(serial) else { return false };
             streams.insert(remote.key.stream);
-            remote.watch.next = remote.watch.next.max(fetched.end);
-            let is_due = remote.watch.next <= remote.touched.max(self.remote.all_touched);
+            remote.watch.next = remote.watch.next.max(end);
+            let last_touch = remote.touched.max(self.remote.all_touched);
+            let is_due = remote.watch.next <= last_touch;
             if !is_due {
                 self.remote.synced.insert(*serial);
                 self.make_local_if_held(*serial, revision);

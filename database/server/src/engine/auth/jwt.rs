@@ -160,20 +160,15 @@ impl Jwt {
             _ => None,
         };
 
-        // The public key that belongs to the private one.
-        let own = signer.as_ref().and_then(Signer::public_key);
-        let verifier = match (method, &signer, public) {
-            (Method::Hmac(_), Some(Signer::Hmac(key)), _) => Verifier::Hmac(key.clone()),
-            (Method::Hmac(_), ..) => return Err(JwtError::NoKey),
-            (_, Some(_), Some(public)) if own.as_ref() != Some(&public) => return Err(JwtError::Mismatch),
-            (Method::P521, _, public) => {
-                let key = public.or(own).ok_or(JwtError::NoKey)?;
+        let verifier = if let Some(Signer::Hmac(secret)) = &signer {
+            Verifier::Hmac(secret.clone())
+        } else {
+            let key = choose_public_key(public, signer.as_ref())?;
+            if let Method::P521 = method {
                 let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(&key);
-                let path = files.public_key.iter().chain(&files.private_key).next().ok_or(JwtError::NoKey)?;
+                let path = files.public_key.as_ref().or(files.private_key.as_ref()).ok_or(JwtError::NoKey)?;
                 Verifier::P521(key.map_err(|_| explain(path, "it is of another curve".to_owned()))?)
-            }
-            (_, _, public) => {
-                let key = public.or(own).ok_or(JwtError::NoKey)?;
+            } else {
                 Verifier::Public(UnparsedPublicKey::new(method.verification(), key))
             }
         };
@@ -222,18 +217,11 @@ impl Jwt {
             }
         }
 
-        // A time that is no number becomes NaN, which fails every comparison below.
-        let seconds = |name: &str| claims.get(name).map(|time| time.as_f64().unwrap_or(f64::NAN));
-        let now = now() as f64;
-        // As in etcd, an `exp` of 0 is like none. Only the owner of the key can write either.
-        let has_begun = |name| seconds(name).is_none_or(|from| now >= from.floor());
-        // The claims are the token's expiry, the time before which it is not valid, and its issue.
-        let counts =
-            seconds("exp").is_none_or(|end| end == 0.0 || now < end) && has_begun("nbf") && has_begun("iat");
+        let is_valid = is_valid_at(&claims, now() as f64);
         let user = claims.get("username")?.as_str()?.to_owned();
         let revision = claims.get("revision")?;
         let revision = revision.as_u64().or_else(|| revision.as_f64().map(|revision| revision as u64))?;
-        counts.then_some((user, revision))
+        is_valid.then_some((user, revision))
     }
 }
 
@@ -318,6 +306,26 @@ impl Signer {
             Signer::Ed25519(key) => key.sign(message).as_ref().to_vec(),
         })
     }
+}
+
+/// The key that checks signatures: the `given` one from `pub-key`, or else the one that belongs to
+/// the private key. If there are both, they must be equal.
+fn choose_public_key(given: Option<Vec<u8>>, signer: Option<&Signer>) -> Result<Vec<u8>, JwtError> {
+    match (given, signer.and_then(Signer::public_key)) {
+        (Some(given), Some(derived)) if given != derived => Err(JwtError::Mismatch),
+        (given, derived) => given.or(derived).ok_or(JwtError::NoKey),
+    }
+}
+
+/// Whether `now` is before a token's expiry (`exp`), and not before the start of its validity
+/// (`nbf`) or its issue (`iat`). All are seconds since 1970, and a missing claim sets no limit.
+fn is_valid_at(claims: &Value, now: f64) -> bool {
+    // A time that is no number becomes NaN, which fails every comparison below.
+    let seconds = |name: &str| claims.get(name).map(|time| time.as_f64().unwrap_or(f64::NAN));
+    let has_passed = |name: &str| seconds(name).is_none_or(|time| now >= time.floor());
+    // As in etcd, an `exp` of 0 is like none. Only the owner of the key can write either.
+    let is_unexpired = seconds("exp").is_none_or(|end| end == 0.0 || now < end);
+    is_unexpired && has_passed("nbf") && has_passed("iat")
 }
 
 /// The public key in a PEM file, which may be that of a certificate.

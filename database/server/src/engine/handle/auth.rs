@@ -2,6 +2,9 @@
 //!
 //! A token is either *simple*, a random text that all members learn from the log, or a signed JWT.
 //! A `revision` in this file is that of the users and roles, not that of the keys.
+//!
+//! `self.auth` has the settings, and `self.shared.auth` the users as this member has applied them.
+//! That is *guarded* while authentication is enabled, or an entry under way may enable it.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
@@ -154,8 +157,8 @@ impl MemberHandle {
     /// The user of a simple token, if this member knows the login and that is still valid.
     fn known_user(&self, token: &Bytes) -> Option<Caller> {
         let Login { user, revision, .. } = self.shared.auth.tokens.find(token)?;
-        let counts = self.shared.auth.state().accepts(&user, revision);
-        counts.then_some(Caller::User { name: user, revision })
+        let is_valid = self.shared.auth.state().accepts(&user, revision);
+        is_valid.then_some(Caller::User { name: user, revision })
     }
 
     /// Checks a password, and returns a token.
@@ -187,7 +190,8 @@ impl MemberHandle {
         Ok(token)
     }
 
-    /// Checks a Kerberos ticket, and returns a token that ends with it.
+    /// Checks a Kerberos ticket, and returns a token that ends with it. `offer` is the name of a
+    /// scheme, a space, and the ticket in base64.
     pub(crate) async fn log_in_with_ticket(&self, offer: &str) -> Result<Negotiated, RequestError> {
         let refused = |reason: &str| RequestError::Refused(format!("{TICKET_REFUSED}: {reason}"));
         self.wait_for(Consistency::Linearizable).await?;
@@ -198,11 +202,11 @@ impl MemberHandle {
 
         let kerberos = self.shared.auth.kerberos.get().cloned();
         let kerberos = kerberos.ok_or_else(|| refused("this member has no --kerberos-keytab"))?;
-        let offer = offer.split_once(' ').and_then(|(_, token)| BASE64_STANDARD.decode(token.trim()).ok());
-        let offer = offer.ok_or_else(|| refused("expected a token in base64"))?;
-        let accepted = tokio::task::spawn_blocking(move || kerberos.accept(&offer)).await;
-        let accepted = accepted.map_err(|error| RequestError::Internal(error.to_string()))?;
-        let (user, accepted) = accepted.map_err(|reason| refused(&reason))?;
+        let ticket = offer.split_once(' ').and_then(|(_, token)| BASE64_STANDARD.decode(token.trim()).ok());
+        let ticket = ticket.ok_or_else(|| refused("expected a token in base64"))?;
+        let joined = tokio::task::spawn_blocking(move || kerberos.accept(&ticket)).await;
+        let verdict = joined.map_err(|error| RequestError::Internal(error.to_string()))?;
+        let (user, accepted) = verdict.map_err(|reason| refused(&reason))?;
 
         let token = match &self.auth.jwt {
             Some(jwt) => jwt
@@ -212,23 +216,15 @@ impl MemberHandle {
         };
         // The other members verify a JWT by its signature, so only a simple token goes into the
         // log. The login is proposed in either case, so that a replayed ticket is refused.
-        let shared = self.auth.jwt.is_none().then(|| token.clone().into());
+        let logged_token = self.auth.jwt.is_none().then(|| token.clone().into());
         let client = accepted.client.to_string();
         let login = TicketLogin::new(
-            shared,
+            logged_token,
             user.clone(),
             version.revision,
             (&client, accepted.time, accepted.digest),
         );
-        let propose = || self.command(Command::Propose(Change::TicketLogin(login.clone().into())));
-        let mut result = propose().await;
-        // A peer that has just connected counts as older, until it has reported its level.
-        for _ in 0..LEVEL_WAITS_MAX {
-            if matches!(result, Err(RequestError::Outdated(_))) {
-                tokio::time::sleep(LEVEL_WAIT).await;
-                result = propose().await;
-            }
-        }
+        let result = self.propose_ticket_login(&login).await;
         result.map_err(|error| match error {
             RequestError::Outdated(member) => refused(&format!("member {member} runs an older version")),
             RequestError::Auth(AuthError::WrongPassword) => {
@@ -240,6 +236,19 @@ impl MemberHandle {
 
         let reply = format!("{} {}", Negotiated::SCHEME, BASE64_STANDARD.encode(accepted.reply));
         Ok(Negotiated { user, token, reply: reply.trim_end().to_owned() })
+    }
+
+    /// Proposes a login with a ticket, and repeats that a few times while a peer seems too old for
+    /// it. A peer that has just connected counts as older, until it has reported its level.
+    async fn propose_ticket_login(&self, login: &TicketLogin) -> Result<(), RequestError> {
+        let propose = || self.command(Command::Propose(Change::TicketLogin(login.clone().into())));
+        for _ in 0..LEVEL_WAITS_MAX {
+            match propose().await {
+                Err(RequestError::Outdated(_)) => tokio::time::sleep(LEVEL_WAIT).await,
+                result => return result.map(drop),
+            }
+        }
+        propose().await.map(drop)
     }
 
     /// Hashes a password for [`UserChange`].

@@ -100,6 +100,7 @@ impl MemberHandle {
 
         let metrics = &self.shared.metrics;
         let _pending = PendingProposal::new(metrics);
+        // The `Call` only measures and records the request.
         let mut call = self.follow(&*self.shared, |shared| Call::change(shared, &operation));
         let response = self.ask_with_id(self.proposal(operation)).await.map(|(id, response)| {
             call.answered_as(id);

@@ -132,15 +132,18 @@ impl MemberHandle {
         let id = shared.next_own_id();
         let (waiter, response) = oneshot::channel();
         let job = job(id);
-        let is_large = !apply::is_quick(std::slice::from_ref(&job), false);
+        // The job is judged by itself, whatever other reads are under way.
+        let has_large_reads = false;
+        let is_large = !apply::is_quick(std::slice::from_ref(&job), has_large_reads);
         let _large = if is_large { Some(LargeRead::new(&shared.shards.large_reads)) } else { None };
         shared.clients.register([(id, Waiter::Once(waiter))]);
         // Only the core gives jobs to the replica. It may run quick ones on its own thread, and
         // must not find a slow one in the queue then.
-        if let Some(input) = shared.batcher.add(CoreInput::Work(job))
-            && !shared.submit([input])
-        {
-            return Err(RequestError::Stopped);
+        if let Some(unbatched) = shared.batcher.add(CoreInput::Work(job)) {
+            let is_submitted = shared.submit([unbatched]);
+            if !is_submitted {
+                return Err(RequestError::Stopped);
+            }
         }
         self.reply_of(response.await.ok().map(|(_, response)| response))
     }
@@ -187,16 +190,17 @@ impl GatheredRange {
             return Err(StoreError::FutureRevision { requested, current }.into());
         }
         let request = RangeRequest { revision: if requested > 0 { requested } else { current }, ..request };
-        let shards = |error: ShardError| Err(RequestError::from(error));
         match self.handle.read_at_replica(|id| job(id, request)).await {
             Ok(Read { response: Answer::Range(response), .. }) => Ok(response),
             Ok(_) => Err(unexpected_reply()),
             // The client has named no revision, so it should simply try again.
             Err(RequestError::Store(StoreError::Compacted { .. })) if requested <= 0 => {
-                shards(ShardError::Outrun)
+                Err(RequestError::from(ShardError::Outrun))
             }
             // The leader is lost, and the replicas are behind this member.
-            Err(RequestError::Store(StoreError::FutureRevision { .. })) => shards(ShardError::Unreachable),
+            Err(RequestError::Store(StoreError::FutureRevision { .. })) => {
+                Err(RequestError::from(ShardError::Unreachable))
+            }
             Err(error) => Err(error),
         }
     }

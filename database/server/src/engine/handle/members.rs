@@ -1,7 +1,11 @@
 //! Describes the cluster's members, and changes them as clients request.
 //!
 //! The *list* of the members is replicated state. Raft's own configuration follows it a moment
-//! later.
+//! later, and the list is then *settled*.
+//!
+//! A damaged member sends no snapshot. If it is the only voter, a second voter would never catch
+//! up, and every commit would wait for that one. So the only voter scrubs its store before it takes
+//! a second one. The result of the scrub is kept for further attempts, until `forget_for_voter`.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -30,7 +34,7 @@ impl MemberHandle {
     pub(crate) async fn change_list(&self, action: MembershipAction) -> Result<Vec<Member>, RequestError> {
         if matches!(action, MembershipAction::Add(..)) {
             self.check_majority().await?;
-            self.check_source()?;
+            self.check_only_member_is_intact()?;
         }
         self.check_urls(&action)?;
         // While a member of an older version is left, the change is applied without its caller. So
@@ -62,7 +66,7 @@ impl MemberHandle {
         Ok(self.shared.members.state().all(&self.config))
     }
 
-    /// Whether this member is the only voter, and would cease to be.
+    /// Whether this member is the only voter, and the action would make another member a voter.
     fn adds_second_voter(&self, action: &MembershipAction) -> bool {
         let state = self.shared.members.state();
         let adds_voter = match action {
@@ -75,9 +79,8 @@ impl MemberHandle {
         adds_voter && state.voters(&self.config).iter().eq([&NodeId(self.config.member_id)])
     }
 
-    /// Fails if the only member is damaged. It sends no snapshot, so a new voter would never catch
-    /// up, and no change could be committed any more.
-    fn check_source(&self) -> Result<(), RequestError> {
+    /// Fails if this is the only member, and it knows of damage in its store.
+    fn check_only_member_is_intact(&self) -> Result<(), RequestError> {
         let damage = self.shared.damage.report().damage;
         let members = self.shared.members.state().all(&self.config);
         if damage.is_none() || members.len() > 1 {

@@ -90,17 +90,9 @@ impl Pages {
                 // A page does not advance past a large deletion until the store has written that
                 // out for each key. An empty arm leads to another attempt.
                 Ok(_) if began.elapsed() < DELETION_PATIENCE => {}
-                Err(error) if !self.is_divided => return Err(error),
-                Err(error) if is_passing(&error) && began.elapsed() < PATIENCE => {}
-                Err(error) if self.is_continuous => return Err(error),
-                Err(RequestError::Store(StoreError::Compacted { .. })) => {
-                    let text = "the replicas have compacted the history that the snapshot needs. Try again at a \
-                                member that is not behind, and read the snapshot without long pauses. If a \
-                                shard's only copy has given up lost keys, compact the history first";
-                    return Err(RequestError::Refused(text.to_owned()));
-                }
-                Err(error) if !is_passing(&error) => return Err(error),
-                _ => return Err(self.unreachable(&span)),
+                Ok(_) => return Err(self.unreachable(&span)),
+                Err(error) if self.is_divided && is_transient(&error) && began.elapsed() < PATIENCE => {}
+                Err(error) => return Err(self.with_advice(error, &span)),
             }
             thread::sleep(RETRY_AFTER);
         }
@@ -109,28 +101,35 @@ impl Pages {
     /// One attempt at the page of `span` at `cursor`: from this member's store if the keyspace is
     /// undivided, and otherwise through the replica.
     fn ask(&self, span: Span, cursor: CopyCursor) -> Result<(Bytes, CopyPage), RequestError> {
-        let compacted = self.compacted;
-        let until = self.revision;
-        // A page ends where lost keys begin or end.
-        let bytes = match self.lost.spans().iter().find(|lost| lost.overlaps(&span)) {
+        let bytes = if self.is_divided {
+            self.page_of_shards(span, cursor)?
+        } else {
             // Each page takes a new view, because an old one would never see a large deletion
             // written out.
-            _ if !self.is_divided => self.whole_view()?.copy_page(&span, &cursor, until, PAGE_BYTES)?,
-            // The span begins with lost keys, for which an empty page stands.
-            Some(lost) if lost.start <= span.start => {
-                CopyPage::empty(&span.intersection(lost), &cursor, until)
-            }
-            lost => {
-                let span = Span { end: lost.map(|lost| lost.start.clone()).or(span.end), ..span };
-                let job = |id| Job::BackupPage { id, span, cursor, compacted, until };
-                match self.runtime.block_on(self.handle.ask_replica(job))? {
-                    Reply::BackupPage { page, .. } => page?,
-                    _ => return Err(unexpected_reply()),
-                }
-            }
+            self.whole_view()?.copy_page(&span, &cursor, self.revision, PAGE_BYTES)?
         };
         let page = CopyPage::of(&bytes)?;
         Ok((bytes, page))
+    }
+
+    /// An encoded page of a divided keyspace. It ends where lost keys begin or end.
+    fn page_of_shards(&self, mut span: Span, cursor: CopyCursor) -> Result<Bytes, RequestError> {
+        let compacted = self.compacted;
+        let until = self.revision;
+        let first_lost = self.lost.spans().iter().find(|lost| lost.overlaps(&span));
+        if let Some(lost) = first_lost {
+            if lost.start <= span.start {
+                // The span begins with lost keys, for which an empty page stands.
+                return Ok(CopyPage::empty(&span.intersection(lost), &cursor, until));
+            }
+            span.end = Some(lost.start.clone());
+        }
+
+        let job = |id| Job::BackupPage { id, span, cursor, compacted, until };
+        match self.runtime.block_on(self.handle.ask_replica(job))? {
+            Reply::BackupPage { page, .. } => Ok(page?),
+            _ => Err(unexpected_reply()),
+        }
     }
 
     /// The newest view, which must have all keys.
@@ -138,6 +137,24 @@ impl Pages {
         let view = self.handle.shared.view()?;
         // The keyspace has just been divided, so the caller has to begin again.
         if held_keys_of(&*view)?.is_some() { Err(ShardError::MapChanged.into()) } else { Ok(view) }
+    }
+
+    /// The error with which a fetch of `span` gives up. For a snapshot of a divided keyspace, a
+    /// transient error that has lasted is replaced by advice to the operator.
+    fn with_advice(&self, error: RequestError, span: &Span) -> RequestError {
+        if !self.is_divided || self.is_continuous {
+            return error;
+        }
+        match error {
+            RequestError::Store(StoreError::Compacted { .. }) => {
+                let text = "the replicas have compacted the history that the snapshot needs. Try again at a \
+                            member that is not behind, and read the snapshot without long pauses. If a \
+                            shard's only copy has given up lost keys, compact the history first";
+                RequestError::Refused(text.to_owned())
+            }
+            error if is_transient(&error) => self.unreachable(span),
+            error => error,
+        }
     }
 
     fn unreachable(&self, span: &Span) -> RequestError {
@@ -152,7 +169,7 @@ impl Pages {
 }
 
 /// Whether another attempt may succeed, at the same replica or at another one.
-fn is_passing(error: &RequestError) -> bool {
+fn is_transient(error: &RequestError) -> bool {
     matches!(error, RequestError::TooManyRequests | RequestError::Store(StoreError::Compacted { .. }))
         || *error == ShardError::Unreachable.into()
 }

@@ -1,4 +1,9 @@
-//! The member's side of the service Shards: its figures for each shard, cuts, and plans.
+//! The member's side of the service Shards: its figures for each shard, the reads that find keys
+//! at which to cut a span, and plans.
+//!
+//! A shard's *rank* is its index in the map, and its *target* is the members that shall hold it.
+//! There are two sources: a view of the store, which has a map and the keys that this member holds,
+//! and the `ShardsState` that the replica publishes. Their maps may be of different times.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -40,10 +45,28 @@ impl MemberHandle {
             if request.serializable { Consistency::Serializable } else { Consistency::Linearizable };
         self.wait_for(consistency).await?;
 
-        let shared = &self.shared;
-        let held = shared.held_view()?;
-        let me = NodeId(self.config.member_id);
+        let held = self.shared.held_view()?;
         let map = ShardMap::of(&*held.view)?;
+        let mut list = self.list_without_sizes(&held, &map);
+        if request.without_sizes {
+            return Ok(list);
+        }
+
+        let past = self.shared.shards.past_revisions.oldest();
+        let view = held.view.clone();
+        let bytes = self.counted_bytes(&map).await;
+        // Measuring may read all keys, so it runs on another thread.
+        let measured = read_view(view, true, move |_| {
+            measure(&held, &map, bytes, past, &mut list.shards)?;
+            Ok(list)
+        });
+        Ok(measured.await?.response)
+    }
+
+    /// The parts of the list that need no read of keys: who holds each shard, and who is in touch.
+    fn list_without_sizes(&self, held: &HeldView, map: &ShardMap) -> pb::ListResponse {
+        let shared = &self.shared;
+        let me = NodeId(self.config.member_id);
         let state = shared.shards.state();
         let all: BTreeSet<NodeId> = self.names().into_iter().map(|(id, _)| NodeId(id)).collect();
         let links = self.transport.upgrade().map(|transport| transport.links()).unwrap_or_default();
@@ -64,7 +87,7 @@ impl MemberHandle {
                 target: target.iter().map(|id| id.0).collect(),
                 in_touch: replicas.union(target).filter(is_in_touch).map(|id| id.0).collect(),
                 held: is_held,
-                copy: is_copying.then(|| describe_copy(&state, &map, rank)),
+                copy: is_copying.then(|| describe_copy(&state, map, rank)),
                 start: span.start,
                 ..pb::Shard::default()
             }
@@ -72,7 +95,7 @@ impl MemberHandle {
 
         let zones = map.zones.iter().map(|(id, name)| pb::Zone { member_id: id.0, name: name.clone() });
         let raft = shared.raft_status();
-        let mut list = pb::ListResponse {
+        pb::ListResponse {
             member_id: self.config.member_id,
             zone: shared.shards.zone.clone(),
             version: map.version.0,
@@ -85,19 +108,7 @@ impl MemberHandle {
             log_bytes: raft.kept_bytes,
             quota_bytes: self.config.quota_bytes,
             store_bytes: shared.store.size_bytes(),
-        };
-        if request.without_sizes {
-            return Ok(list);
         }
-
-        let past = shared.shards.past_revisions.oldest();
-        let view = held.view.clone();
-        let bytes = self.counted_bytes(&map).await;
-        let measured = read_view(view, true, move |_| {
-            measure(&held, &map, bytes, past, &mut list.shards)?;
-            Ok(list)
-        });
-        Ok(measured.await?.response)
     }
 
     /// The bytes of each shard in this store, if they are known without reading all keys.
@@ -272,7 +283,8 @@ fn measure(
     let from = (revision + 1).max(view.revision() - SAMPLE_REVISIONS_MAX).max(view.compacted());
     let sample = view.history(&KeyRange::all(), from, false, SAMPLE_LIMITS)?;
     let revisions_per_second = (view.revision() - revision) as f64 / since.elapsed().as_secs_f64().max(1.0);
-    // Each event of the sample stands for this many changes per second.
+    // Each event of the sample stands for this many changes per second. At 100 revisions a second,
+    // a sample of 500 revisions covers 5 s, so each event counts as 0.2.
     let weight = revisions_per_second / (sample.next_revision - from).max(1) as f64;
     for event in &sample.events {
         let shard = &mut shards[map.rank(&event.kv.key)];

@@ -23,26 +23,9 @@ const SAMPLE_ROWS: usize = 8_192;
 impl MemberHandle {
     /// Answers from the last count, and begins a new one if that is old.
     pub(super) async fn report_sizes(&self, prefix: &[u8]) -> Result<SizesResponse, RequestError> {
-        let question = &self.shared.inspection.sizes;
-        let begin = || {
-            let shared = Arc::clone(&self.shared);
-            let began = Instant::now();
-            let spawned = background::spawn("synod-sizes", move || {
-                let counted = background::catch_panic(|| count(&shared).map_err(|error| error.to_string()));
-                let counted = counted.flatten().map(Arc::new);
-                shared.inspection.sizes.answer(Sizes { began, took: began.elapsed(), counted });
-            });
-            if let Err(error) = spawned {
-                question.answer(Sizes { began, took: began.elapsed(), counted: Err(error.to_string()) });
-            }
+        let Some(sizes) = self.recent_sizes().await else {
+            return Ok(SizesResponse { is_counting: true, ..Default::default() });
         };
-        let sizes = match question.last().filter(Sizes::is_fresh) {
-            // If the new count takes long, `ask` returns the last one. That is shown only if it is
-            // recent: after a pause it may be days old.
-            None => question.ask(begin).await.filter(Sizes::is_recent),
-            fresh => fresh,
-        };
-        let Some(sizes) = sizes else { return Ok(SizesResponse { is_counting: true, ..Default::default() }) };
         let Count { spans, sample } = &*sizes.counted.map_err(RequestError::Internal)?;
         let span = |span: &Span| sizes_response::Span {
             start: span.start.clone(),
@@ -55,19 +38,47 @@ impl MemberHandle {
             rows: Sample::merge(RESPONSE_ROWS_MAX, sample.rows(prefix)),
         })
     }
+
+    /// The last count while it is fresh enough to be reused, or else a new one. `None` if the new
+    /// one takes long, and there is no recent one to show meanwhile.
+    async fn recent_sizes(&self) -> Option<Sizes> {
+        let question = &self.shared.inspection.sizes;
+        if let Some(sizes) = question.last().filter(Sizes::is_fresh) {
+            return Some(sizes);
+        }
+        // If the new count takes long, `ask` returns the last one. That is shown only if it is
+        // recent: after a pause it may be days old.
+        question.ask(|| begin_count(&self.shared)).await.filter(Sizes::is_recent)
+    }
+}
+
+/// Counts on a new thread. The result, or the failure to start, is the answer for those who wait.
+fn begin_count(shared: &Arc<Shared>) {
+    let question = &shared.inspection.sizes;
+    let shared = Arc::clone(shared);
+    let began = Instant::now();
+    let spawned = background::spawn("synod-sizes", move || {
+        let counted = background::catch_panic(|| count(&shared).map_err(|error| error.to_string()));
+        let counted = counted.flatten().map(Arc::new);
+        shared.inspection.sizes.answer(Sizes { began, took: began.elapsed(), counted });
+    });
+    if let Err(error) = spawned {
+        question.answer(Sizes { began, took: began.elapsed(), counted: Err(error.to_string()) });
+    }
 }
 
 /// Samples the bytes of all keys that this member holds, and of their history.
 fn count(shared: &Shared) -> Result<Count, StoreError> {
-    let held = shared.held_view()?;
+    // `store.held` has the keys that this member holds, and is `None` in an undivided keyspace.
+    let store = shared.held_view()?;
     let mut sample = Sample::new(SAMPLE_ROWS, 0);
-    held.view.visit_sizes(&mut |key, bytes, is_history| {
-        if held.held.as_ref().is_none_or(|held| held.contains(key)) {
+    store.view.visit_sizes(&mut |key, bytes, is_history| {
+        if store.held.as_ref().is_none_or(|held| held.contains(key)) {
             let kind = if is_history { Kind::History } else { Kind::Present };
             sample.add(kind, key, None, Amount::new(0, bytes as usize, 0));
         }
     })?;
     sample.close();
-    let spans = held.held.map_or(vec![Span::ALL], |held| held.spans().to_vec());
+    let spans = store.held.map_or(vec![Span::ALL], |held| held.spans().to_vec());
     Ok(Count { spans, sample })
 }

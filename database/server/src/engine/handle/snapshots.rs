@@ -1,4 +1,9 @@
 //! Takes a snapshot while the member serves, and hashes one that was saved.
+//!
+//! A snapshot is written from one view, in Synod's format or in etcd's. In an undivided (*whole*)
+//! keyspace that view has all keys, and is first checked for damage (`readable`). In a divided one
+//! the keys come in *pages* from the members that hold them, and the client may name lost shards to
+//! leave out.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -153,12 +158,15 @@ fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable,
 
         view = handle.view_to_save()?;
         let report = shared.damage.report();
-        if report.is_unrepaired && report.is_last_copy {
-            if let Some(salvaged) = salvage(handle, &view, &error)? {
-                return Ok(Readable::Salvaged(Box::new(salvaged)));
-            }
-        } else if report.is_unrepaired {
+        if !report.is_unrepaired {
+            // The repair has helped, so the new view is checked.
+            continue;
+        }
+        if !report.is_last_copy {
             return Err(error.into());
+        }
+        if let Some(salvaged) = salvage(handle, &view, &error)? {
+            return Ok(Readable::Salvaged(Box::new(salvaged)));
         }
     }
 }
@@ -173,7 +181,8 @@ fn wait_until_settled(shared: &Shared, began: Instant) -> bool {
         shared.review_damage();
         std::thread::sleep(REPAIR_POLL);
         let report = shared.damage.report();
-        if shared.store.views.damage().is_none() && (report.is_unrepaired || report.damage.is_none()) {
+        let has_repair_ended = report.is_unrepaired || report.damage.is_none();
+        if shared.store.views.damage().is_none() && has_repair_ended {
             return true;
         }
     }

@@ -4,8 +4,10 @@
 //! own shards, and asks a replica of each other shard for its sum at the same revisions. That takes
 //! as long as reading the shard, so threads of their own do it, not the replica. The questions and
 //! answers are frames of the transport that bypass the node. A member that works on a question says
-//! so once a second, with the answer `None`. Its last answer is `Some(Some(sum))`, or `Some(None)`
-//! if it cannot give the sum.
+//! so once a second. Its last answer is the sum, or a refusal.
+//!
+//! A `Point` names the state that is hashed: the asking member's last applied entry, its compacted
+//! revision, and the revision of the hash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use futures_util::future::join_all;
 use synod_database::codec::Codec;
 use synod_database::shard_map::{ShardError, ShardMap, SpanSet};
 use synod_machine::NodeId;
+use synod_storage::kv::Span;
 use synod_storage::mvcc::{Revision, RevisionHash, StoreError};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, interval, sleep, timeout};
@@ -36,6 +39,10 @@ const CHECK_APPLIED_EVERY: Duration = Duration::from_millis(5);
 /// The attempts at a hash. A compaction or a change of the shard map during one may make it fail.
 const ATTEMPTS_MAX: usize = 3;
 
+/// The answers without a sum. One with a sum is `Some(Some(sum))`.
+const STILL_WORKING: Answer = None;
+const REFUSED: Answer = Some(None);
+
 /// Answers the questions of other members, until this one stops.
 pub async fn answer_questions(handle: MemberHandle) {
     let Some(mut waiting) = handle.shared.shards.questions.take_arrivals() else { return };
@@ -45,13 +52,14 @@ pub async fn answer_questions(handle: MemberHandle) {
         let permit = Arc::clone(&permits).try_acquire_owned();
         tokio::spawn(async move {
             let send = |answer: Answer| handle.send_frame(peer, (ANSWER_FRAME, (id, answer)).to_bytes());
-            let Ok(_permit) = permit else { return send(Some(None)) };
+            let Ok(_permit) = permit else { return send(REFUSED) };
             let mut sum = std::pin::pin!(handle.sum_for_peer(point, keys));
             let mut ticks = interval(WORKING_EVERY);
             loop {
                 tokio::select! {
+                    // Without a sum, this is `REFUSED`.
                     sum = &mut sum => return send(Some(sum)),
-                    _ = ticks.tick() => send(None),
+                    _ = ticks.tick() => send(STILL_WORKING),
                 }
             }
         });
@@ -77,15 +85,17 @@ impl MemberHandle {
 
             let point = Point { applied: held.view.applied_index(), compacted, revision };
             let map = ShardMap::of(&*held.view)?;
-            let own = held.held.as_deref().cloned().unwrap_or_default();
-            let lacked = SpanSet::all().without(&own);
-            let (own, others) = tokio::join!(sum(held, point, own), self.sum_of_others(&map, point, lacked));
-            let own = own?;
-            if let Some(others) = others {
-                let response = RevisionHash::of_sum(own.wrapping_add(others), compacted, revision);
+            let own_keys = held.held.as_deref().cloned().unwrap_or_default();
+            let lacked = SpanSet::all().without(&own_keys);
+            let (own_sum, others_sum) =
+                tokio::join!(sum(held, point, own_keys), self.sum_of_others(&map, point, lacked));
+            let own_sum = own_sum?;
+            if let Some(others_sum) = others_sum {
+                let response = RevisionHash::of_sum(own_sum.wrapping_add(others_sum), compacted, revision);
                 return Ok(Read { revision: current, response });
             }
 
+            // Another attempt is made only after a change that may have caused the failure.
             let has_changed =
                 self.shared.store.compacted() != compacted || *self.shared.shards.state().map != map;
             if !has_changed {
@@ -104,19 +114,8 @@ impl MemberHandle {
         let mut failed = BTreeSet::from([NodeId(self.config.member_id)]);
         while !lacked.spans().is_empty() {
             let in_touch = &self.shared.shards.state().in_touch;
-            // For each member, the shards that it is asked for in this round.
-            let mut spans: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
-            for (span, shard) in map.iter().filter(|(span, _)| lacked.covers(span)) {
-                let candidates = shard.replicas.iter().chain(&shard.target).filter(|id| !failed.contains(id));
-                // It prefers members in touch, then those that hold the shard, and then the one
-                // that is asked for the fewest shards. `false` and `None` sort first.
-                let load = |id: &&NodeId| {
-                    (!in_touch.contains(id), !shard.replicas.contains(id), spans.get(id).map(Vec::len))
-                };
-                let member = *candidates.min_by_key(load)?;
-                spans.entry(member).or_default().push(span);
-            }
-            if spans.is_empty() {
+            let assigned = assign_shards(map, &lacked, in_touch, &failed)?;
+            if assigned.is_empty() {
                 return None;
             }
 
@@ -124,7 +123,7 @@ impl MemberHandle {
                 let keys = SpanSet::from_iter(spans);
                 (member, self.ask_for_sum(member, point, keys.clone()).await, keys)
             };
-            for (member, sum, keys) in join_all(spans.into_iter().map(ask)).await {
+            for (member, sum, keys) in join_all(assigned.into_iter().map(ask)).await {
                 match sum {
                     Some(sum) => {
                         total = total.wrapping_add(sum);
@@ -153,9 +152,10 @@ impl MemberHandle {
         self.transport.upgrade()?.send(member.0, question).ok()?;
         loop {
             let Ok(Some(answer)) = timeout(PATIENCE, answers.recv()).await else { return None };
-            // Any other answer says that the member still works on it.
-            if let Some(sum) = answer {
-                return sum;
+            match answer {
+                STILL_WORKING => {}
+                REFUSED => return None,
+                Some(Some(sum)) => return Some(sum),
             }
         }
     }
@@ -184,6 +184,31 @@ impl MemberHandle {
             let _ = transport.send(peer, frame);
         }
     }
+}
+
+/// Chooses a member to ask for each shard within `lacked`, and returns the shards by member. `None`
+/// if all members that hold some shard, or are to hold it, have `failed`.
+fn assign_shards(
+    map: &ShardMap,
+    lacked: &SpanSet,
+    in_touch: &BTreeSet<NodeId>,
+    failed: &BTreeSet<NodeId>,
+) -> Option<BTreeMap<NodeId, Vec<Span>>> {
+    let mut assigned: BTreeMap<NodeId, Vec<Span>> = BTreeMap::new();
+    for (span, shard) in map.iter().filter(|(span, _)| lacked.covers(span)) {
+        let candidates =
+            shard.replicas.iter().chain(&shard.target).copied().filter(|id| !failed.contains(id));
+        // The lowest cost wins. Its parts count in this order, and `false` is less than `true`.
+        let cost = |id: &NodeId| {
+            let is_out_of_touch = !in_touch.contains(id);
+            let is_only_target = !shard.replicas.contains(id);
+            let assigned_shards = assigned.get(id).map_or(0, Vec::len);
+            (is_out_of_touch, is_only_target, assigned_shards)
+        };
+        let member = candidates.min_by_key(cost)?;
+        assigned.entry(member).or_default().push(span);
+    }
+    Some(assigned)
 }
 
 /// Adds up the hashes of the versions of some keys, on a thread of its own.

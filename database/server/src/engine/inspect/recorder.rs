@@ -133,7 +133,8 @@ impl Recorder {
     fn append(&self, recording: &mut Option<Recording>, now: Instant, event: Event) {
         let Some(recording) = recording else { return };
         let time = now - recording.began;
-        if self.has_ended(recording, time) {
+        self.end_if_at_limit(recording, time);
+        if recording.end.is_some() {
             return;
         }
 
@@ -143,16 +144,16 @@ impl Recorder {
         let Some(Unsent { bytes, last }) = recording.unsent.back_mut() else { return };
         // Encoded messages that are joined decode as one message with the fields of all.
         let records = vec![Record { time: time.as_nanos() as u64, event: Some(event) }];
-        let known = bytes.len();
+        let bytes_before = bytes.len();
         RecordResponse { records, ..RecordResponse::default() }.encode(bytes).expect("the buffer grows");
         *last = time;
         recording.records_left -= 1;
-        recording.bytes_left = recording.bytes_left.saturating_sub(bytes.len() - known);
-        self.has_ended(recording, time);
+        recording.bytes_left = recording.bytes_left.saturating_sub(bytes.len() - bytes_before);
+        self.end_if_at_limit(recording, time);
     }
 
-    /// Ends the recording if it has reached a limit. Returns whether it has ended, now or earlier.
-    fn has_ended(&self, recording: &mut Recording, time: Duration) -> bool {
+    /// Ends the recording if it has reached a limit. An earlier end keeps its reason and its time.
+    fn end_if_at_limit(&self, recording: &mut Recording, time: Duration) {
         if time >= recording.length {
             recording.end.get_or_insert((End::Time, recording.length));
         } else if recording.records_left == 0 || recording.bytes_left == 0 {
@@ -161,7 +162,6 @@ impl Recorder {
         if recording.end.is_some() {
             self.is_on.store(false, Ordering::Relaxed);
         }
-        recording.end.is_some()
     }
 
     /// Begins a recording and a task that sends it, unless there is one. `on_begin` runs before
@@ -222,7 +222,7 @@ impl Reader {
         let mut recording = self.recorder.lock();
         let recording = recording.as_mut().expect("only its reader removes a recording");
         let now = recording.began.elapsed();
-        self.recorder.has_ended(recording, now);
+        self.recorder.end_if_at_limit(recording, now);
         let Unsent { bytes: records, last } = recording.unsent.pop_front().unwrap_or_default();
         // The response's time says up to when the reader has all records. Only the response with
         // the last records may announce the end.

@@ -17,6 +17,7 @@ use super::millis;
 const FINE_BITS: u32 = 3;
 const CLASSES: usize = 32 << FINE_BITS;
 
+/// A histogram for each slice of the last minute. `LastMinute` calls such a slice a *bucket*.
 pub struct Syncs(Mutex<LastMinute<Histogram>>);
 
 struct Histogram {
@@ -73,7 +74,8 @@ impl Syncs {
 }
 
 /// The index of a duration's class. `shift` is its exponent, and `fine` its mantissa without the
-/// leading 1.
+/// leading 1. For example, 100 µs are `0b1_100_100`: `shift` is 3, `fine` is `0b100`, and the class
+/// is 3 · 8 + 4 = 28. It has the times from 96 to 103 µs.
 fn class_of(took: Duration) -> usize {
     let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX).max(1 << FINE_BITS);
     let shift = micros.ilog2() - FINE_BITS;

@@ -50,6 +50,7 @@ pub struct OwnCommits {
 impl OwnCommits {
     /// Finds the entries that the running process has proposed among those that `jobs` apply.
     pub fn among(jobs: &[Job], me: NodeId) -> OwnCommits {
+        // The range of ids is empty until the first entry is found.
         let mut own = OwnCommits { lowest: u64::MAX, ..OwnCommits::default() };
         for job in jobs {
             let Job::Apply { boot, entries, .. } = job else { continue };
@@ -66,6 +67,10 @@ impl OwnCommits {
             }
         }
         own
+    }
+
+    fn may_include(&self, id: u64) -> bool {
+        (self.lowest..=self.highest).contains(&id)
     }
 }
 
@@ -119,27 +124,13 @@ impl Timeline {
         id: Option<u64>,
         is_read: bool,
     ) -> Vec<(Stage, Duration)> {
-        // The marks from when the core took the request until its end. `is_cut` says that earlier
-        // ones may have been dropped.
-        let (marks, is_cut) = {
-            let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            let is_before = |mark: &Mark| mark.at < began || id.is_some_and(|id| mark.next_request <= id);
-            let first = all.partition_point(is_before);
-            let marks: Vec<Mark> = all.range(first..).take_while(|mark| mark.at <= ended).copied().collect();
-            (marks, first == 0 && all.len() == MARKS_MAX)
-        };
-
-        let has_id =
-            |mark: &Mark| id.is_some_and(|id| (mark.commits.lowest..=mark.commits.highest).contains(&id));
+        let Lifetime { marks, is_cut } = self.lifetime(began, ended, id);
         // The position of the mark whose round has committed the request. It is the last that fits,
         // because a proposal that was sent again may be committed after later ones.
-        let committed = marks.iter().rposition(has_id);
-        // `led_from` is the position from which the term of the last mark in `waiting` has had a
-        // leader. All time before it counts as waiting for a leader.
-        let waiting = &marks[..committed.map_or(marks.len(), |committed| committed + 1)];
-        let last_leader = waiting.last().map(|mark| (mark.term, true));
-        let led_from = waiting.iter().rposition(|mark| Some((mark.term, mark.has_leader)) != last_leader);
-        let led_from = led_from.map_or(0, |before| before + 1);
+        let committed = id.and_then(|id| marks.iter().rposition(|mark| mark.commits.may_include(id)));
+        let until_commit = &marks[..committed.map_or(marks.len(), |committed| committed + 1)];
+        // All time before this position counts as waiting for a leader.
+        let led_from = start_of_last_leadership(until_commit);
 
         // The time before the first mark is one stage. Then each mark decides the stage until the
         // next.
@@ -162,9 +153,33 @@ impl Timeline {
             }
         }
         stages.retain(|(_, time)| !time.is_zero());
+        // This sorts them in the order of the variants of `Stage`.
         stages.sort();
         stages
     }
+
+    fn lifetime(&self, began: Instant, ended: Instant, id: Option<u64>) -> Lifetime {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_before = |mark: &Mark| mark.at < began || id.is_some_and(|id| mark.next_request <= id);
+        let first = all.partition_point(is_before);
+        let marks: Vec<Mark> = all.range(first..).take_while(|mark| mark.at <= ended).copied().collect();
+        Lifetime { marks, is_cut: first == 0 && all.len() == MARKS_MAX }
+    }
+}
+
+/// The marks from when the core took a request until its end.
+struct Lifetime {
+    marks: Vec<Mark>,
+    /// Whether its earliest marks may have been dropped.
+    is_cut: bool,
+}
+
+/// The position from which all marks have a leader, and the term of the last mark. It is behind the
+/// last mark if that has no leader.
+fn start_of_last_leadership(marks: &[Mark]) -> usize {
+    let Some(last) = marks.last() else { return 0 };
+    let before = marks.iter().rposition(|mark| mark.term != last.term || !mark.has_leader);
+    before.map_or(0, |before| before + 1)
 }
 
 #[cfg(test)]

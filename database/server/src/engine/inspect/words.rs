@@ -2,6 +2,9 @@
 //!
 //! The `Debug` form of a command shows values, and names members by their long ids. So everything
 //! that has keys or values is described here, and the rest gets the members' names.
+//!
+//! An `Item` describes one input or effect. Its `number` is a ticket, the value of a note, or 1 for
+//! a link that is up, depending on its kind.
 
 use std::fmt::Debug;
 
@@ -272,8 +275,10 @@ fn keys(range: &KeyRange) -> String {
 pub fn counted(count: u64, noun: &str) -> String {
     let mut digits = count.to_string();
     // The commas are inserted from the right, so that the earlier positions stay valid.
-    for end in (1..digits.len().saturating_sub(2)).rev().step_by(3) {
-        digits.insert(end, ',');
+    let mut ungrouped = digits.len();
+    while ungrouped > 3 {
+        ungrouped -= 3;
+        digits.insert(ungrouped, ',');
     }
     format!("{digits} {noun}{}", if count == 1 { "" } else { "s" })
 }

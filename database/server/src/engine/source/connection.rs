@@ -1,4 +1,9 @@
 //! The connections to the source's members, and the meaning of their errors.
+//!
+//! Most calls use one *shared* connection, preferably to the source's leader. Three methods return
+//! it. `any` opens it if necessary, `shared` also checks that it leads to the right cluster, and
+//! `established` makes that check but never opens it. A call that seems to have lost its member
+//! drops the shared connection, so that the next call opens another.
 
 use std::error::Error;
 use std::fmt;
@@ -178,6 +183,11 @@ impl Connection {
     fn header(&self) -> pb::ResponseHeader {
         self.status.header.unwrap_or_default()
     }
+
+    /// Whether the member was its cluster's leader when the connection was opened.
+    fn was_leader(&self) -> bool {
+        self.status.leader == self.header().member_id
+    }
 }
 
 /// The connection that most calls share, and the means to open others.
@@ -229,7 +239,7 @@ impl Connections {
 
         let mut deadline = Instant::now() + self.patience;
         // The connection to use if no member with the preferred role answers.
-        let mut best = None;
+        let mut fallback = None;
         let mut failures = Vec::new();
         let mut is_login_refused = false;
         while let Ok(Some(attempt)) = timeout_at(deadline, attempts.next()).await {
@@ -238,19 +248,18 @@ impl Connections {
                     is_login_refused |= matches!(error, MoveError::LoginRefused(_));
                     failures.push(format!("{name}: {error}"));
                 }
-                Ok(found) if self.check(&found).is_err() => best = best.or(Some(found)),
-                Ok(found) if (found.status.leader == found.header().member_id) == to_leader => {
-                    return Ok(found.into());
-                }
+                // A member of another cluster never replaces an earlier fallback.
+                Ok(found) if self.check(&found).is_err() => fallback = fallback.or(Some(found)),
+                Ok(found) if found.was_leader() == to_leader => return Ok(found.into()),
                 Ok(found) => {
                     // It will do, so a member with the preferred role gets only a little more time.
-                    best = Some(found);
+                    fallback = Some(found);
                     deadline = deadline.min(Instant::now() + self.patience / 10);
                 }
             }
         }
-        if let Some(best) = best {
-            return Ok(Arc::new(best));
+        if let Some(connection) = fallback {
+            return Ok(Arc::new(connection));
         }
 
         failures.sort();
@@ -287,6 +296,7 @@ impl Connections {
             let is_wrong_password = error.to_string().contains(errors::AUTH_FAILED.text);
             if is_wrong_password { self.patience } else { self.patience / 30 }
         };
+        // Another caller may have made an attempt while this one waited for the lock.
         match (self.current(), &*failure) {
             (Some(connection), _) => return Ok(connection),
             (None, Some((at, error))) if at.elapsed() < pause(error) => return Err(error.clone()),
@@ -360,24 +370,28 @@ pub fn error_of(status: Status) -> MoveError {
     let causes: Vec<_> = std::iter::successors(status.source(), |error| (*error).source()).collect();
     let text = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
     let is_any = |known: &[errors::ApiError]| known.iter().any(|error| error.text == text);
-    if is_any(&[errors::USER_EMPTY, errors::PERMISSION_DENIED, errors::AUTH_FAILED]) {
-        MoveError::LoginRefused(format!(
-            "{text}; --follow-user or --follow-cert-file must name a user with the role root"
-        ))
-    } else if is_any(&[errors::NO_LEADER, errors::INVALID_AUTH_TOKEN, errors::AUTH_OLD_REVISION])
-        || is_any(&[errors::NOT_CAPABLE, errors::LEARNER])
-        || text == PROPOSAL_DROPPED
-        || causes.iter().any(|cause| is_before_sending(*cause))
-    {
-        MoveError::NotSent(text)
-    } else if is_any(&[errors::CORRUPT]) || text.ends_with(FENCED) {
-        MoveError::Fenced
-    } else if !causes.is_empty()
+
+    let is_login_refused = is_any(&[errors::USER_EMPTY, errors::PERMISSION_DENIED, errors::AUTH_FAILED]);
+    let is_token_outdated = is_any(&[errors::INVALID_AUTH_TOKEN, errors::AUTH_OLD_REVISION]);
+    let cannot_serve =
+        is_any(&[errors::NO_LEADER, errors::NOT_CAPABLE, errors::LEARNER]) || text == PROPOSAL_DROPPED;
+    let has_not_arrived = causes.iter().any(|cause| is_before_sending(*cause));
+    let is_fenced = is_any(&[errors::CORRUPT]) || text.ends_with(FENCED);
+    let leaves_outcome_open = !causes.is_empty()
         || matches!(
             status.code(),
             Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded | Code::Unknown | Code::Internal
-        )
-    {
+        );
+
+    if is_login_refused {
+        MoveError::LoginRefused(format!(
+            "{text}; --follow-user or --follow-cert-file must name a user with the role root"
+        ))
+    } else if is_token_outdated || cannot_serve || has_not_arrived {
+        MoveError::NotSent(text)
+    } else if is_fenced {
+        MoveError::Fenced
+    } else if leaves_outcome_open {
         MoveError::Unavailable(text)
     } else {
         MoveError::Rejected(status.code().into(), text)

@@ -4,6 +4,10 @@
 //! [`Etcd`] implements the trait `Source` for both kinds of source: etcd in a live migration, and
 //! the primary of a standby. A primary has one further call, the *exchange*, which carries all
 //! requests that only a standby makes. The *patience* is the usual timeout of a call.
+//!
+//! Most calls use one *shared* connection, which prefers the source's leader. A hash and a snapshot
+//! open one of their own, which prefers a follower (`open(false)`). The *copy* is this cluster's
+//! copy of the source's data.
 
 mod clients;
 mod connection;
@@ -53,8 +57,11 @@ use crate::member_api::{LeaseTimeToLive, Read};
 
 /// Multiples of the usual patience. `LONG` is for a client's request, and `VERY_LONG` for a hash of
 /// the whole store or a page of history on a slow link.
+const USUAL: u32 = 1;
 const LONG: u32 = 3;
 const VERY_LONG: u32 = 200;
+/// `execute_in_order` stops sending after the patience divided by this.
+const SENDING_FRACTION: u32 = 30;
 /// The longest wait after each transaction in `execute_in_order`. On a slow link, this time between
 /// two transactions keeps their order well enough.
 const GAP_MAX: std::time::Duration = std::time::Duration::from_millis(2);
@@ -62,7 +69,7 @@ const GAP_MAX: std::time::Duration = std::time::Duration::from_millis(2);
 /// Makes a call on a connection, by default the shared one, with a multiple of the usual patience.
 macro_rules! call {
     ($etcd:expr, $Client:ident.$method:ident($request:expr)) => {
-        call!($etcd, &$etcd.connections.shared().await?, 1, $Client.$method($request))
+        call!($etcd, &$etcd.connections.shared().await?, USUAL, $Client.$method($request))
     };
     ($etcd:expr, $connection:expr, $times:expr, $Client:ident.$method:ident($request:expr)) => {{
         let connection: &Arc<Connection> = $connection;
@@ -220,10 +227,10 @@ impl Etcd {
     async fn revision_at(&self, connection: &Arc<Connection>) -> Result<Revision, MoveError> {
         let header = if self.is_standby() {
             // A fenced primary refuses other linearizable reads.
-            let (header, _) = self.exchange_at(connection, 1, self.question()).await?;
+            let (header, _) = self.exchange_at(connection, USUAL, self.question()).await?;
             Some(header)
         } else {
-            call!(self, connection, 1, KvClient.range(probe(0)))?.header
+            call!(self, connection, USUAL, KvClient.range(probe(0)))?.header
         };
         if header.is_some_and(|header| header.raft_term > connection.status.raft_term) {
             // There was an election since the connection was opened. The next one goes to the new
@@ -266,6 +273,23 @@ impl Etcd {
         };
         Ok(Executed { revision: self.see(header), outcome })
     }
+
+    /// Infers the state of authentication from the source's list of users. `None` if it has users,
+    /// unless it turns out to have enabled authentication while the copy has not.
+    async fn infer_users_version(&self) -> Result<Option<AuthVersion>, MoveError> {
+        let users = call!(self, AuthClient.user_list(pb::AuthUserListRequest {}))?.users;
+        if users.is_empty() {
+            return Ok(Some(AuthVersion::default()));
+        }
+        if self.is_guarded.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        // Only a login shows that authentication was enabled. An empty one fails in any case, but
+        // with this error only if it is enabled.
+        let login = call!(self, AuthClient.authenticate(pb::AuthenticateRequest::default()));
+        let enabled = login.is_err_and(|error| error.to_string().contains(errors::AUTH_FAILED.text));
+        Ok(enabled.then_some(AuthVersion { enabled, revision: 0 }))
+    }
 }
 
 impl Source for Etcd {
@@ -277,8 +301,12 @@ impl Source for Etcd {
     }
 
     async fn status(&self) -> Result<SourceStatus, MoveError> {
-        let status =
-            call!(self, &self.connections.any().await?, 1, MaintenanceClient.status(pb::StatusRequest {}))?;
+        let status = call!(
+            self,
+            &self.connections.any().await?,
+            USUAL,
+            MaintenanceClient.status(pb::StatusRequest {})
+        )?;
         let pb::ResponseHeader { cluster_id, revision, .. } = status.header.unwrap_or_default();
         Ok(SourceStatus {
             cluster_id,
@@ -325,40 +353,46 @@ impl Source for Etcd {
         let mut sent = FuturesOrdered::new();
         let mut results = Vec::new();
         // No further group is sent after this time. The caller gets fewer results then.
-        let deadline = tokio::time::Instant::now() + self.connections.patience / 30;
-        let read = || async {
-            call!(self, &to, 1, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
+        let deadline = tokio::time::Instant::now() + self.connections.patience / SENDING_FRACTION;
+        let quick_read = || async {
+            call!(self, &to, USUAL, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
         };
-        let mut gap = std::pin::pin!(read());
+        // A read is sent only when it is polled, which is in the wait after a single transaction.
+        let mut separator = std::pin::pin!(quick_read());
         'sending: for group in operations.chunk_by(PartialEq::eq) {
             // The number of transactions before this group, and so the position of its first
             // result.
-            let before = results.len() + sent.len();
+            let group_start = results.len() + sent.len();
             for operation in group {
                 sent.push_back(self.send(&to, operation));
             }
-            if before + group.len() == operations.len() {
+            let is_last_group = group_start + group.len() == operations.len();
+            if is_last_group {
                 break;
             }
 
+            // The wait after the group. Results come in the order of sending, so those of earlier
+            // groups may come first.
             let until = tokio::time::Instant::now() + GAP_MAX * group.len() as u32;
-            while results.len() <= before {
+            while results.len() <= group_start {
                 tokio::select! {
                     biased;
                     Some(result) = sent.next() => results.push(result),
-                    _ = &mut gap, if group.len() == 1 => {
-                        gap.set(read());
+                    _ = &mut separator, if group.len() == 1 => {
+                        separator.set(quick_read());
                         break;
                     }
                     () = tokio::time::sleep_until(until) => break,
                 }
                 // A result has come. If it has failed or changed nothing, the comparisons of the
                 // later groups would fail too.
-                if !matches!(results.last(), Some(Ok(executed)) if executed.branch().is_some()) {
+                let has_changed = matches!(results.last(), Some(Ok(executed)) if executed.branch().is_some());
+                if !has_changed {
                     break 'sending;
                 }
             }
-            if !deadline.elapsed().is_zero() {
+            let is_past_deadline = !deadline.elapsed().is_zero();
+            if is_past_deadline {
                 break;
             }
         }
@@ -370,7 +404,7 @@ impl Source for Etcd {
         let found = call!(
             self,
             &self.current_member().await?,
-            1,
+            USUAL,
             LeaseClient.lease_leases(pb::LeaseLeasesRequest {})
         )?;
         Ok(found.leases.into_iter().map(|lease| lease.id).collect())
@@ -388,8 +422,12 @@ impl Source for Etcd {
         let requests: Vec<_> = ids.iter().map(|id| pb::LeaseKeepAliveRequest { id: *id }).collect();
         let connections = &self.connections;
         let connection = &connections.shared().await?;
-        let mut stream =
-            call!(self, connection, 1, LeaseClient.lease_keep_alive(futures_util::stream::iter(requests)))?;
+        let mut stream = call!(
+            self,
+            connection,
+            USUAL,
+            LeaseClient.lease_keep_alive(futures_util::stream::iter(requests))
+        )?;
         let mut seconds = Vec::with_capacity(ids.len());
         while let Some(response) =
             connections.answer(connection, connections.patience, stream.message()).await?
@@ -437,18 +475,9 @@ impl Source for Etcd {
 
     async fn users_version(&self) -> Result<Option<AuthVersion>, MoveError> {
         match call!(self, AuthClient.auth_status(pb::AuthStatusRequest {})) {
-            // etcd 3.4 lacks this method, so its state is inferred from its list of users.
+            // etcd 3.4 lacks this method.
             Err(MoveError::Rejected(code, _)) if code == Code::Unimplemented as i32 => {
-                let users = call!(self, AuthClient.user_list(pb::AuthUserListRequest {}))?.users;
-                if !users.is_empty() && !self.is_guarded.load(Ordering::Relaxed) {
-                    // Only a login shows that authentication was enabled. An empty one fails in any
-                    // case, but with this error only if it is enabled.
-                    let login = call!(self, AuthClient.authenticate(pb::AuthenticateRequest::default()));
-                    let enabled =
-                        login.is_err_and(|error| error.to_string().contains(errors::AUTH_FAILED.text));
-                    return Ok(enabled.then_some(AuthVersion { enabled, revision: 0 }));
-                }
-                Ok(users.is_empty().then(AuthVersion::default))
+                self.infer_users_version().await
             }
             found => {
                 found.map(|found| Some(AuthVersion { enabled: found.enabled, revision: found.auth_revision }))
@@ -475,7 +504,7 @@ impl Source for Etcd {
         } else if request.has_steps() {
             LONG
         } else {
-            1
+            USUAL
         };
         // A sign of life may go to any cluster at the address. A primary that was restored has
         // another id, and must learn of its standby all the same.
@@ -488,6 +517,8 @@ impl Source for Etcd {
         Ok(primary)
     }
 
+    /// The signs that the source still has other clients than this cluster, as lines for the
+    /// operator. They come from its members' metrics, which also count this cluster's own watch.
     async fn other_clients(&self) -> Result<Vec<String>, MoveError> {
         let named = &self.options().members;
         let mut lines = Vec::new();
@@ -500,13 +531,14 @@ impl Source for Etcd {
             named.iter().map(|member| clients::observe(&**member, &self.connections.version)).collect();
         let found = try_join_all(observations).await?;
         let own = self.own_watches.load(Ordering::Relaxed);
-        // The number of this cluster's own watches in the metrics. A member that misses streams may
-        // have missed that one, so none is subtracted then.
-        let counted = if found.iter().any(|traffic| traffic.misses_streams) { 0 } else { own };
+        // Some versions of etcd leave streams out of their metrics. This cluster's watch may be one
+        // of those, so then it explains none of the counted ones.
+        let own_counted = if found.iter().any(|traffic| traffic.misses_streams) { 0 } else { own };
         let watches: i64 = found.iter().map(|traffic| traffic.all_watches).sum();
+        let has_foreign_watches = watches > own_counted;
         for (member, traffic) in named.iter().zip(found) {
             lines.extend(traffic.lines);
-            if watches > counted && traffic.doubtful_watches > 0 {
+            if has_foreign_watches && traffic.doubtful_watches > 0 {
                 let name = member.name();
                 let remark = if own > 0 { ", of which one may be Synod's" } else { "" };
                 lines.push(format!("{name}: open watch streams: {}{remark}", traffic.doubtful_watches));

@@ -1,4 +1,8 @@
 //! Downloads a snapshot of the source, and reads it on a thread of its own.
+//!
+//! The task that downloads sends the *pieces* of the file to that thread. The thread writes them to
+//! disk, opens the file, and hands a `Snapshot` back. It then sends the changes in the file in
+//! *pages*, which the caller takes from the snapshot's `History`.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -65,14 +69,16 @@ pub async fn download(
         connections.answer(&connection, patience, stream.message()).await.map_err(explain)?
     {
         bytes += piece.blob.len() as u64;
-        // The thread has failed, and `opened` has its error.
         if pieces.send(piece.blob).await.is_err() {
+            // The thread has failed, and `opened` has its error.
             break;
         }
     }
+    // This tells the thread that no further piece will come.
     drop(pieces);
 
-    let left_out = left_out_of(stream.trailers().now_or_never().and_then(Result::ok).flatten());
+    let trailers = stream.trailers().now_or_never().and_then(Result::ok).flatten();
+    let left_out = left_out_of(trailers);
     if left_out.has_keys() {
         return Err(lacks_keys(&left_out));
     }
@@ -85,13 +91,13 @@ pub(super) fn read(
     open: impl FnOnce() -> Result<Download, RestoreError> + Send + 'static,
 ) -> Result<impl Future<Output = Result<Snapshot<History>, MoveError>>, MoveError> {
     let (pages, history) = mpsc::channel(1);
-    let (opened, head) = oneshot::channel();
-    let read = move || match open() {
+    let (report_opening, opening) = oneshot::channel();
+    let open_and_read = move || match open() {
         Err(error) => {
-            let _ = opened.send(Err(error));
+            let _ = report_opening.send(Err(error));
         }
         Ok(mut download) => {
-            let _ = opened.send(Ok(Snapshot {
+            let _ = report_opening.send(Ok(Snapshot {
                 compacted: download.compacted,
                 bytes: 0,
                 users: download.users.clone(),
@@ -105,8 +111,8 @@ pub(super) fn read(
             }
         }
     };
-    background::spawn("synod-copy", read).map_err(|_| thread_failed())?;
-    Ok(async { head.await.map_err(|_| thread_failed())?.map_err(error_of) })
+    background::spawn("synod-copy", open_and_read).map_err(|_| thread_failed())?;
+    Ok(async { opening.await.map_err(|_| thread_failed())?.map_err(error_of) })
 }
 
 /// The data that a damaged source has left out of its snapshot. A member of 0.1.4 ends such a

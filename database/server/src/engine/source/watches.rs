@@ -83,12 +83,13 @@ impl Changes for Feed {
                 sub_revision: 0,
                 deleted: event.kind == EventKind::Delete,
             }));
-            // The last revision of a fragment may go on in the next one.
-            let open = match changes.last() {
+            // The last revision of a fragment may go on in the next one. After any other response,
+            // all revisions are complete.
+            let complete_below = match changes.last() {
                 Some(last) if response.fragment => last.kv.mod_revision,
                 _ => Revision::MAX,
             };
-            let complete = changes.partition_point(|change| change.kv.mod_revision < open);
+            let complete = changes.partition_point(|change| change.kv.mod_revision < complete_below);
             if complete > 0 {
                 return Ok(changes.drain(..complete).collect());
             }
@@ -155,6 +156,7 @@ pub fn pass_on(
     let room = Arc::new(Semaphore::new(UNTAKEN_MAX));
     let controls = Box::new(Controls { requests, room: Arc::clone(&room) });
     let task = async move {
+        // The relay returns an `Option` only so that `?` can end it at any failure.
         let relay = async {
             let requests = stream::poll_fn(move |cx| received.poll_recv(cx));
             let connection = connection.await.ok()?;
@@ -164,7 +166,9 @@ pub fn pass_on(
                 let Ok(Some(response)) = responses.message().await else { return None };
                 let output = output_of(response)?;
                 match output {
+                    // The permit comes back when the client has taken the output (`taken`).
                     WatchOutput::Events { .. } => room.acquire().await.ok()?.forget(),
+                    // An older etcd's progress may overtake the events that it vouches for.
                     WatchOutput::Progress { .. } if !connection.orders_progress() => continue,
                     _ => {}
                 }
@@ -185,21 +189,25 @@ pub fn pass_on(
 fn output_of(response: pb::WatchResponse) -> Option<WatchOutput> {
     let id = response.watch_id - 1;
     let revision = convert::revision(response.header);
-    Some(match (response.created, response.canceled, response.compact_revision) {
-        (true, true, _) => return None,
-        (true, false, _) => WatchOutput::Created { id, revision },
-        (_, true, 0) => WatchOutput::Canceled { id, revision, reason: WatchEnd::Asked },
-        (_, true, compacted) => {
-            WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) }
-        }
+    if response.created && response.canceled {
+        return None;
+    }
+    if response.created {
+        return Some(WatchOutput::Created { id, revision });
+    }
+    if response.canceled {
+        let reason = match response.compact_revision {
+            0 => WatchEnd::Asked,
+            compacted => WatchEnd::Compacted(compacted),
+        };
+        return Some(WatchOutput::Canceled { id, revision, reason });
+    }
+    if response.events.is_empty() {
         // The progress of the whole stream comes with a negative id.
-        _ if response.events.is_empty() => WatchOutput::Progress { id: (id >= 0).then_some(id), revision },
-        _ => WatchOutput::Events {
-            id,
-            revision,
-            events: response.events.into_iter().map(convert::event).collect(),
-        },
-    })
+        return Some(WatchOutput::Progress { id: (id >= 0).then_some(id), revision });
+    }
+    let events = response.events.into_iter().map(convert::event).collect();
+    Some(WatchOutput::Events { id, revision, events })
 }
 
 fn request(union: RequestUnion) -> pb::WatchRequest {

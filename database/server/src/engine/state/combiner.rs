@@ -20,6 +20,10 @@
 //! - The thread in [`Combiner::run`] does all else: items that were enqueued while there was no
 //!   combiner, and the worker's timers.
 //!
+//! A *round* takes all items of the queue, and processes them as one batch. There are two locks.
+//! That of `queue` is held only briefly, and its flag `idle` decides which thread becomes the
+//! combiner. That of `active` has the worker, and the combiner holds it while it processes.
+//!
 //! # Guarantees
 //! - Items are processed in the order in which they were added.
 //! - No item is left while all threads sleep. A combiner checks the queue once more before it
@@ -155,7 +159,8 @@ impl<T> Combiner<T> {
         self.progress.set_work(true);
         // Each thread schedules its own call, because another thread may be busy for long.
         let caller = thread::current().id();
-        queue.deferred_by.replace(caller) != Some(caller)
+        let previous = queue.deferred_by.replace(caller);
+        previous != Some(caller)
     }
 
     /// Processes the items, after deferred ones, on this thread if there is no combiner and the
@@ -166,8 +171,9 @@ impl<T> Combiner<T> {
         let mut queue = self.queue();
         // Deferred items wait for exactly this call. Any other items are already the job of the
         // combiner or of the thread in `run`.
-        let is_free = queue.deferred_by.take().is_some() || queue.items.is_empty();
-        if queue.closed || !queue.idle || !is_free {
+        let has_deferred_items = queue.deferred_by.take().is_some();
+        let may_take_queue = has_deferred_items || queue.items.is_empty();
+        if queue.closed || !queue.idle || !may_take_queue {
             return self.enqueue_locked(queue, items);
         }
         queue.items.extend(items);

@@ -3,6 +3,10 @@
 //! Damage that clients may notice is a *complaint*. The watchdog treats it like a stall, so that
 //! the member is not ready. Lost history that no member can repair is only a *remark* in the
 //! status. Damage that is repaired at once is neither.
+//!
+//! A report counts damage among the `newest` versions of keys apart from that in the `history`.
+//! Damage is *unrepaired* once all members have been asked for the lost data in vain. The field
+//! `stalled_at` names a committed entry that has to wait for the repair.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -156,7 +160,7 @@ impl PublishedDamage {
     /// The damage that is no complaint, because nothing but time can end it.
     pub fn remark(&self) -> Option<String> {
         let report = &self.lock().report;
-        if is_only_past(report) { describe(report) } else { None }
+        if has_lost_only_history(report) { describe(report) } else { None }
     }
 }
 
@@ -170,7 +174,7 @@ impl Known {
     fn complaint(&self, now: Instant) -> Option<String> {
         let lasts = self.since.is_some_and(|since| now - since >= COMPLAINT_AFTER);
         if (lasts || self.report.is_unrepaired)
-            && !is_only_past(&self.report)
+            && !has_lost_only_history(&self.report)
             && let Some(text) = describe(&self.report)
         {
             return Some(text);
@@ -213,7 +217,7 @@ fn is_damaged(report: &DamageReport) -> bool {
 
 /// Whether nothing but history is lost, and no other member has it. The member serves its clients
 /// then, and a restart after a failed probe would not help.
-fn is_only_past(report: &DamageReport) -> bool {
+fn has_lost_only_history(report: &DamageReport) -> bool {
     // Bad blocks may turn out to hold newest versions. They are disregarded only in the last copy.
     let is_settled = report.is_unrepaired && (report.is_last_copy || !report.damage.has_bad_blocks);
     is_settled && report.damage.newest == 0 && report.stalled_at.is_none()
@@ -237,13 +241,13 @@ fn describe(report: &DamageReport) -> Option<String> {
     let is_past = damage.newest == 0 && report.stalled_at.is_none();
     let advises_compaction = report.is_unrepaired && is_past && !has_obstacle;
     // The advice to compact gets a caveat, because a compaction leaves retained history in place.
-    let held = if advises_compaction && damage.is_history_held && !only_awaits_hold(report) {
+    let caveat = if advises_compaction && damage.is_history_held && !only_awaits_hold(report) {
         ". History that is kept for a standby, a backup or a copy of a shard may stay damaged after that, \
          until it is no longer kept"
     } else {
         ""
     };
-    Some(format!("{what}{stalled}. {next}{held}"))
+    Some(format!("{what}{stalled}. {next}{caveat}"))
 }
 
 /// Whether all damage is in history that is compacted, but still kept for another reader.
@@ -252,79 +256,92 @@ fn only_awaits_hold(report: &DamageReport) -> bool {
     damage.awaits_hold && damage.newest == 0 && !damage.has_bad_blocks && report.stalled_at.is_none()
 }
 
-/// What the member does about its damage, or what the operator can do. The first fitting arm wins.
+/// What the member does about its damage, or what the operator can do.
 fn next_step(report: &DamageReport) -> &'static str {
     let damage = &report.damage;
-    // The pair says whether all members were asked in vain, and whether this one has the only copy.
-    match (report.is_unrepaired, report.is_last_copy) {
-        _ if damage.lacks_room => "The repair needs room for a copy of its table: free some disk space",
-        _ if report.is_being_replaced => "The store is being replaced by that of a sound member",
-        _ if damage.lacks_original => {
-            "The value may come back, so the member copies its store before it replaces the value, and that \
-             fails too. Make the files of the store readable again, and check the disk"
-        }
-        (true, true) if report.is_follower && !is_only_past(report) => {
-            "The cluster that this one follows has a copy: if that one is sound, start this member on an \
-             empty directory"
-        }
-        (true, true) if report.is_outcome_unknown && report.is_divided => {
-            "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
-             disk cannot give the data back, restore a backup, or stop the member and run \
-             `synod shard abandon` for the shards that only it holds"
-        }
-        (true, true) if report.is_outcome_unknown => {
-            "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
-             disk cannot give the data back, stop the member and run `synod salvage`"
-        }
-        _ if only_awaits_hold(report) => {
-            "The newest versions are sound. This history is compacted, and kept for a standby, a backup or a \
-             copy of a shard. If it is not repaired, start any member that is down, or make its file readable \
-             again. Failing that, the damage ends when the history is no longer kept, within an hour"
-        }
-        (true, true) if is_only_past(report) && damage.awaits_compaction && report.is_follower => {
-            "The newest versions are sound, but keys were changed while they could not be read, so only a \
-             compaction ends this. It comes from the cluster that this one follows"
-        }
-        (true, true) if is_only_past(report) && damage.awaits_compaction => {
-            "The newest versions are sound, but keys were changed while they could not be read, so only a \
-             compaction ends this. Put any key, and compact up to its revision"
-        }
-        (true, true) if is_only_past(report) => {
-            "The newest versions are sound, and the history comes back if its file can be read again. If it \
-             cannot, a compaction ends this"
-        }
-        (false, _) if damage.has_bad_blocks => {
-            "It is being examined. If this lasts, the member cannot make a store without that block: check the disk"
-        }
-        (false, true) => "It is being examined",
-        (false, false) => "It is being repaired",
+    if damage.lacks_room {
+        "The repair needs room for a copy of its table: free some disk space"
+    } else if report.is_being_replaced {
+        "The store is being replaced by that of a sound member"
+    } else if damage.lacks_original {
+        "The value may come back, so the member copies its store before it replaces the value, and that \
+         fails too. Make the files of the store readable again, and check the disk"
+    } else if report.is_unrepaired && report.is_last_copy {
+        advice_for_last_copy(report)
+    } else if only_awaits_hold(report) {
+        AWAITS_HOLD
+    } else if report.is_unrepaired {
+        advice_for_unhelpful_peers(report)
+    } else if damage.has_bad_blocks {
+        "It is being examined. If this lasts, the member cannot make a store without that block: check the disk"
+    } else if report.is_last_copy {
+        "It is being examined"
+    } else {
+        "It is being repaired"
+    }
+}
+
+const AWAITS_HOLD: &str = "The newest versions are sound. This history is compacted, and kept for a \
+    standby, a backup or a copy of a shard. If it is not repaired, start any member that is down, or make \
+    its file readable again. Failing that, the damage ends when the history is no longer kept, within an hour";
+
+/// The advice for unrepaired damage, if this member has the only copy of its keys in the cluster.
+fn advice_for_last_copy(report: &DamageReport) -> &'static str {
+    if report.is_follower && !has_lost_only_history(report) {
+        "The cluster that this one follows has a copy: if that one is sound, start this member on an \
+         empty directory"
+    } else if report.is_outcome_unknown && report.is_divided {
+        "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
+         disk cannot give the data back, restore a backup, or stop the member and run \
+         `synod shard abandon` for the shards that only it holds"
+    } else if report.is_outcome_unknown {
+        "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
+         disk cannot give the data back, stop the member and run `synod salvage`"
+    } else if only_awaits_hold(report) {
+        AWAITS_HOLD
+    } else if has_lost_only_history(report) {
+        advice_for_lost_history(report)
+    } else if report.is_divided {
+        "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
+         keys come back if their file can be read again. If it cannot, overwrite a lost value, \
+         delete a lost range of keys as a whole with `synod del --escaped`, or stop the member and run \
+         `synod salvage`"
+    } else {
+        "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
+         keys come back if their file can be read again, and `synod repair` fetches them from a backup or \
+         a standby. Failing that, overwrite a lost value, delete a lost range of keys as a whole with \
+         `synod del --escaped`, or stop the member and run `synod salvage`"
+    }
+}
+
+/// The advice if the only copy has lost nothing but history.
+fn advice_for_lost_history(report: &DamageReport) -> &'static str {
+    if report.damage.awaits_compaction && report.is_follower {
+        "The newest versions are sound, but keys were changed while they could not be read, so only a \
+         compaction ends this. It comes from the cluster that this one follows"
+    } else if report.damage.awaits_compaction {
+        "The newest versions are sound, but keys were changed while they could not be read, so only a \
+         compaction ends this. Put any key, and compact up to its revision"
+    } else {
+        "The newest versions are sound, and the history comes back if its file can be read again. If it \
+         cannot, a compaction ends this"
+    }
+}
+
+/// The advice for unrepaired damage, if other members should have a copy.
+fn advice_for_unhelpful_peers(report: &DamageReport) -> &'static str {
+    if report.stalled_at.is_some() {
         // No change is applied behind the entry that waits, so overwriting would not help.
-        (true, false) if report.stalled_at.is_some() => {
-            "No other member has supplied it: start those that are down, or make its file readable again. \
-             If all of them have lost it for good, restore a backup"
-        }
-        (true, false) if damage.newest == 0 => {
-            "No other member has supplied it: start those that are down, or make its file readable again. \
-             Failing that, compact the history. The newest versions are sound, but this member gives no \
-             snapshot until then"
-        }
-        (true, false) => {
-            "No other member has supplied it: start those that are down, or make its file readable again. \
-             Failing that, overwrite a lost value, or delete a lost range of keys as a whole with \
-             `synod del --escaped`"
-        }
-        (true, true) if report.is_divided => {
-            "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
-             keys come back if their file can be read again. If it cannot, overwrite a lost value, \
-             delete a lost range of keys as a whole with `synod del --escaped`, or stop the member and run \
-             `synod salvage`"
-        }
-        (true, true) => {
-            "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
-             keys come back if their file can be read again, and `synod repair` fetches them from a backup or \
-             a standby. Failing that, overwrite a lost value, delete a lost range of keys as a whole with \
-             `synod del --escaped`, or stop the member and run `synod salvage`"
-        }
+        "No other member has supplied it: start those that are down, or make its file readable again. \
+         If all of them have lost it for good, restore a backup"
+    } else if report.damage.newest == 0 {
+        "No other member has supplied it: start those that are down, or make its file readable again. \
+         Failing that, compact the history. The newest versions are sound, but this member gives no \
+         snapshot until then"
+    } else {
+        "No other member has supplied it: start those that are down, or make its file readable again. \
+         Failing that, overwrite a lost value, or delete a lost range of keys as a whole with \
+         `synod del --escaped`"
     }
 }
 

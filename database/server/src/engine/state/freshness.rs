@@ -10,6 +10,10 @@
 //!   first such time, it counts as expired.
 //! - Watch streams end if the users change while the member is not current. Their clients are
 //!   checked again when they reconnect.
+//!
+//! Each loss of the leader and each pause begins a new *epoch*. A linearizable read *confirms* the
+//! epoch in which it has begun, and the member is current while the present epoch is confirmed. So
+//! a read that began before the loss does not count after it.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -80,14 +80,17 @@ impl Moving {
             return None;
         }
         let state = Arc::clone(&self.state.borrow());
+        // `at_rest` counts an unfinished switch or return as the phase in which it began.
         if matches!(state.phase.at_rest(), Phase::Leading) {
             return state.rival().map(str::to_owned);
         }
         let unreachable = self.lag.borrow().clone().and_then(Result::err);
         // While a copy is made, the leader's notes report its progress, and are no problems.
-        let has_progress = matches!(state.phase, Phase::Idle | Phase::Copying) && !state.has_fallen_behind();
-        let note = if has_progress { None } else { state.notes.values().next().cloned() };
-        state.parting().map(str::to_owned).or(unreachable).or(note)
+        let are_notes_progress =
+            matches!(state.phase, Phase::Idle | Phase::Copying) && !state.has_fallen_behind();
+        let note = if are_notes_progress { None } else { state.notes.values().next().cloned() };
+        let other_history = state.parting().map(str::to_owned);
+        other_history.or(unreachable).or(note)
     }
 
     /// Publishes the replica's state. Returns whether the member's watches must end, because the

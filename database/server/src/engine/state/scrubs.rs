@@ -17,7 +17,7 @@ pub struct Scrubs {
     thread: OnceLock<Thread>,
 }
 
-/// The files that a pass reads.
+/// The files that a pass reads. A wider scope compares as greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// The tables and the values, which are what a new member gets.
@@ -77,7 +77,8 @@ impl Scrubs {
     pub fn request(&self, scope: Scope) -> u64 {
         let mut number = 0;
         self.state.send_modify(|state| {
-            state.wanted = state.wanted.max(Some(scope));
+            let widest = state.wanted.map_or(scope, |earlier| earlier.max(scope));
+            state.wanted = Some(widest);
             number = state.begun + 1;
         });
         if let Some(thread) = self.thread.get() {
@@ -158,7 +159,8 @@ impl Shared {
         if let Some(found) = self.store.views.damage() {
             return Some(found.to_string());
         }
-        // During the first moments of a repair, the damage is neither a complaint nor a remark.
+        // A complaint is damage that clients may notice, or a file that stays unreadable. A remark
+        // is damage that only time can end. During the first moments of a repair, it is neither.
         if self.damage.report().damage.is_none() { None } else { Some("a repair is under way".to_owned()) }
     }
 }

@@ -1,4 +1,8 @@
 //! The space on the member's disk, as it was measured last.
+//!
+//! The store makes room only by first copying its tables. So the space for that copy does not count
+//! as free, and neither does the member's reserve. `measure_files` computes the size of the copy,
+//! and `measure_disk` subtracts it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -64,10 +68,11 @@ impl Space {
         let files = bytes_on_disk(&store);
         // These bytes are soon free again: the copy that a merge has written so far, and the files
         // that only readers keep.
-        let passing = files.saturating_sub(views.size_bytes());
-        let copy = files.saturating_sub(values).min(views.live_bytes());
+        let transient = files.saturating_sub(views.size_bytes());
+        let tables = files.saturating_sub(values);
+        let copy = tables.min(views.live_bytes());
         self.files_bytes.store(files, Ordering::Relaxed);
-        self.copy_bytes.store(copy.saturating_sub(passing), Ordering::Relaxed);
+        self.copy_bytes.store(copy.saturating_sub(transient), Ordering::Relaxed);
     }
 
     /// Measures the disks of the store and of the log. Returns the bytes that the fuller one can
@@ -80,7 +85,7 @@ impl Space {
                 disk.free_bytes = disk.free_bytes.saturating_sub(self.copy_bytes.load(Ordering::Relaxed));
             }
             let disks = [of_store, space_and_inodes_of(&data_dir.join("member/wal"))];
-            // A full disk has the key `None`, which is the least.
+            // This picks the fuller disk. A full one has no spare bytes, and `None` is the least.
             disks.into_iter().flatten().filter(|disk| disk.size_bytes > 0).min_by_key(spare_bytes)
         };
         let mut fuller = measure();

@@ -5,7 +5,12 @@
 //! its log) and its *standing* (whether it has all its data) four times a second, if they have
 //! changed. It also records theirs. This reveals a start on a copy of a directory that was taken
 //! while its member ran, and the end of a recovery.
+//!
+//! A *sighting* is one record of a member's progress, with the id of its directory. A *roster* is
+//! the list of members in a greeting. The guard also gets this member's *situation*: how far its
+//! log reaches, what is committed, and whether it has a leader.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,6 +18,7 @@ use bytes::Bytes;
 use synod_database::codec::Codec;
 use synod_database::guard::{Condition, Greeting, Standing, Verdict};
 use synod_database::lives::{Mismatch, Sighting};
+use synod_database::raft::EntryId;
 use synod_datadir::MemberConfig;
 use synod_machine::NodeId;
 use synod_transport::Greeter;
@@ -138,27 +144,26 @@ impl Greeter for Admission {
     fn greet(&self, peer: u64) -> Bytes {
         let peer = NodeId(peer);
         let situation = self.shared.situation();
-        let (published, roster) =
+        let (published_directory, roster) =
             self.shared.members.with_peers(|peers| (peers.directory(peer), peers.roster()));
-        self.shared.lives.record().guard.greet(peer, published, roster, &situation).to_bytes()
+        self.shared.lives.record().guard.greet(peer, published_directory, roster, &situation).to_bytes()
     }
 
     fn judge(&self, id: u64, mut greeting: Bytes) -> Result<(), String> {
         let peer = NodeId(id);
         let Shared { members, lives, recovery, .. } = &*self.shared;
         let greeting = Greeting::decode(&mut greeting).ok_or("its greeting is of an unknown version")?;
-        // A peer that is unknown here may bring a newer roster, its list of members, that includes
-        // it.
+        // A peer that is unknown here may bring a newer roster that includes it.
         let is_member = members.with_peers(|peers| peers.members().contains_key(&peer));
         if !is_member && !members.learn(greeting.roster.clone()) {
             // The transport refuses it as unknown.
             return Ok(());
         }
 
-        let published = members.with_peers(|peers| peers.directory(peer));
+        let published_directory = members.with_peers(|peers| peers.directory(peer));
         let situation = self.shared.situation();
         let pair = (NodeId(self.config.member_id), peer);
-        let verdict = lives.record().guard.meet(pair, published, &greeting, &situation);
+        let verdict = lives.record().guard.meet(pair, published_directory, &greeting, &situation);
         if verdict != Verdict::Foreign {
             recovery.hear(peer, greeting.standing);
         }
@@ -176,17 +181,13 @@ impl Greeter for Admission {
 /// stops.
 pub async fn note_progress(handle: MemberHandle) {
     let shared = &handle.shared;
-    // The last frame that was sent, and the progress that was last given to the disk.
-    let mut sent = Bytes::new();
-    let mut noted = None;
-    let mut has_failed = false;
-    // The files are written on another thread, so that a slow disk delays no frame.
-    let mut saving: Option<tokio::task::JoinHandle<std::io::Result<()>>> = None;
+    let mut last_frame = Bytes::new();
+    let mut saver = Saver::default();
     loop {
         crate::ticks::next(NOTE_PROGRESS_EVERY).await;
         let status = shared.raft_status();
         let situation = shared.situation();
-        let (present, standing, sightings) = {
+        let (own_sighting, standing, sightings) = {
             let mut record = shared.lives.record();
             record.committed = record.committed.max(status.last_committed);
             record.note_log(status.log_note);
@@ -198,38 +199,76 @@ pub async fn note_progress(handle: MemberHandle) {
             )
         };
 
-        let frame = (PROGRESS_FRAME, (present, standing)).to_bytes();
-        if frame != sent {
+        let frame = (PROGRESS_FRAME, (own_sighting, standing)).to_bytes();
+        if frame != last_frame {
             send_to_greeted_peers(&handle, &frame);
-            sent = frame;
+            last_frame = frame;
         }
 
-        if let Some(saved) = saving.take_if(|saving| saving.is_finished())
-            && let Ok(Err(error)) = saved.await
-        {
-            // This makes the same progress be saved again.
-            noted = None;
-            if !has_failed {
-                has_failed = true;
-                tracing::warn!(%error, "cannot note the commit index: after a crash clients may have to wait for a leader");
+        saver.check_finished_save().await;
+        let progress =
+            Progress { committed: status.last_committed, durable_records: status.durable_records, sightings };
+        saver.begin_save_if_due(shared, progress);
+    }
+}
+
+/// The numbers whose change makes another save due.
+#[derive(PartialEq)]
+struct Progress {
+    committed: EntryId,
+    durable_records: u64,
+    /// The furthest state in which each peer was seen.
+    sightings: BTreeMap<NodeId, Sighting>,
+}
+
+/// Saves the progress for the next start, one save at a time. The files are written on another
+/// thread, so that a slow disk delays no frame.
+#[derive(Default)]
+struct Saver {
+    /// The save whose result has not been checked yet.
+    running: Option<tokio::task::JoinHandle<std::io::Result<()>>>,
+    /// The progress that was last given to the disk. A failure resets it to `None`, so that the
+    /// save is repeated.
+    last_progress: Option<Progress>,
+    /// Whether a failure has been logged. Only the first one is.
+    has_warned: bool,
+}
+
+impl Saver {
+    /// Takes the result of the running save, if that has ended. It does not wait for the disk.
+    async fn check_finished_save(&mut self) {
+        let Some(finished) = self.running.take_if(|save| save.is_finished()) else { return };
+        let Ok(Err(error)) = finished.await else { return };
+        self.last_progress = None;
+        if !self.has_warned {
+            self.has_warned = true;
+            tracing::warn!(%error, "cannot note the commit index: after a crash clients may have to wait for a leader");
+        }
+    }
+
+    /// Begins a save if none is running, and the progress or the first outcomes of entries have
+    /// changed.
+    fn begin_save_if_due(&mut self, shared: &Arc<Shared>, progress: Progress) {
+        if self.running.is_some() {
+            return;
+        }
+        let is_due = self.last_progress.as_ref() != Some(&progress) || shared.outcomes.is_unsaved();
+        if !is_due {
+            return;
+        }
+
+        let peers: Vec<NodeId> = progress.sightings.keys().copied().collect();
+        self.last_progress = Some(progress);
+        let shared = Arc::clone(shared);
+        self.running = Some(tokio::task::spawn_blocking(move || {
+            // A peer that has recovered is in a life that no greeting has recorded.
+            for peer in peers {
+                save_life_of(&shared, peer);
             }
-        }
-
-        let peers: Vec<NodeId> = sightings.keys().copied().collect();
-        let progress = Some((status.last_committed, status.durable_records, sightings));
-        if saving.is_none() && (noted != progress || shared.outcomes.is_unsaved()) {
-            noted = progress;
-            let shared = Arc::clone(shared);
-            saving = Some(tokio::task::spawn_blocking(move || {
-                // A peer that has recovered is in a life that no greeting has recorded.
-                for peer in peers {
-                    save_life_of(&shared, peer);
-                }
-                let result = shared.lives.save_recent().and(shared.outcomes.save());
-                shared.retries.note(Work::Progress, &result, Instant::now());
-                result
-            }));
-        }
+            let result = shared.lives.save_recent().and(shared.outcomes.save());
+            shared.retries.note(Work::Progress, &result, Instant::now());
+            result
+        }));
     }
 }
 

@@ -21,6 +21,8 @@ use crate::engine::state::backups::unix_millis;
 
 /// The member's task. `is_founding` says that the cluster is new.
 pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
+    // `way_back` is the time for which an upgrade can be taken back. The conversion of the
+    // store's format waits just as long.
     let recording = match mode {
         RevisionTimes::Automatic => Recording::Automatic { is_founding, way_back: CONVERT_AFTER },
         RevisionTimes::On => Recording::On,

@@ -18,17 +18,14 @@ const ADVICE_SETTLES_IN: Duration = Duration::from_secs(3);
 pub async fn run(handle: MemberHandle) {
     let shared = &handle.shared;
     let mut leaders = shared.leader.subscribe();
-    // The present advice, since when it has been the same, and whether it is in the log.
-    let mut advised = None;
-    let mut advised_since = Instant::now();
-    let mut is_logged = false;
+    let mut advice = Advice::new(None);
     if shared.recovery.is_recovering() {
         tracing::warn!("{RECOVERING}");
     }
     loop {
         shared.metrics.is_recovering.set(shared.recovery.is_recovering().into());
         // There is advice only without a leader, so a sound member sleeps while it has one.
-        if advised.is_none() && !shared.recovery.is_recovering() {
+        if advice.text.is_none() && !shared.recovery.is_recovering() {
             let _ = leaders.wait_for(Option::is_none).await;
         }
         tokio::time::sleep(CHECK_EVERY).await;
@@ -38,24 +35,41 @@ pub async fn run(handle: MemberHandle) {
         {
             finish(Arc::clone(shared), barrier).await;
         }
+        // A member whose damaged log is whole again gets its vote back by a restart.
         if shared.raft_status().has_restored_log {
             let shared = Arc::clone(shared);
             let _ = tokio::task::spawn_blocking(move || restart_with_vote(&shared)).await;
             return;
         }
 
-        let advice = handle.advice();
-        if advice != advised {
-            advised = advice;
-            advised_since = Instant::now();
-            is_logged = false;
+        let text = handle.advice();
+        if text != advice.text {
+            advice = Advice::new(text);
         }
-        if let Some(advice) = &advised
-            && !is_logged
-            && advised_since.elapsed() >= ADVICE_SETTLES_IN
+        advice.log_once_settled();
+    }
+}
+
+/// What the operator has to do at present, if anything.
+struct Advice {
+    text: Option<String>,
+    /// When the text has last changed.
+    since: Instant,
+    is_logged: bool,
+}
+
+impl Advice {
+    fn new(text: Option<String>) -> Advice {
+        Advice { text, since: Instant::now(), is_logged: false }
+    }
+
+    fn log_once_settled(&mut self) {
+        if let Some(advice) = &self.text
+            && !self.is_logged
+            && self.since.elapsed() >= ADVICE_SETTLES_IN
         {
             tracing::error!("{advice}");
-            is_logged = true;
+            self.is_logged = true;
         }
     }
 }

@@ -1,5 +1,8 @@
 //! Gives the store its newest format, and logs the course of a conversion. The member's
 //! [maintenance](synod_database::maintenance) decides when that begins.
+//!
+//! The newest format is 4. It *separates values*: it keeps the large ones in value files, while
+//! format 3 has them in the tables. A conversion moves them.
 
 use std::time::{Duration, Instant};
 
@@ -19,23 +22,28 @@ const CHECK_EVERY: Duration = Duration::from_millis(200);
 /// Gives a store that `is_new` its format. Returns the wait before a conversion, or `None` if there
 /// is to be none.
 pub fn at_start(views: &FjallViews, format: StoreFormat, is_new: bool) -> Option<Duration> {
-    // The second value says whether the store has format 4, at least in part.
-    match (format, views.separates_values()) {
+    let has_format_4 = views.separates_values();
+    if has_format_4 {
         // A restart has interrupted a conversion. The engine goes on by itself, but `convert` has
         // to run again to log its end.
-        (_, true) if views.is_converting() => Some(Duration::ZERO),
-        (StoreFormat::Kept, true) => {
-            tracing::warn!("--store-format=3 has no effect, because the store already has format 4");
-            None
+        if views.is_converting() {
+            return Some(Duration::ZERO);
         }
-        (StoreFormat::Kept, false) | (_, true) => None,
+        if format == StoreFormat::Kept {
+            tracing::warn!("--store-format=3 has no effect, because the store already has format 4");
+        }
+        return None;
+    }
+
+    match format {
+        StoreFormat::Kept => None,
         // If this fails, it is tried again as a conversion, which reports the cause.
         _ if is_new => match views.separate_values() {
             Ok(()) => None,
             Err(_) => Some(Duration::ZERO),
         },
-        (StoreFormat::Newest, false) => Some(Duration::ZERO),
-        (StoreFormat::Automatic, false) => {
+        StoreFormat::Newest => Some(Duration::ZERO),
+        StoreFormat::Automatic => {
             tracing::info!(
                 "the store has format 3. It is converted to format 4 after a day in which no member has run an \
                  older version; --store-format changes that"

@@ -3,7 +3,8 @@
 //! [`Applier`] is the worker of the apply queue. After each job it first publishes the replica's
 //! state in [`Shared`], and then delivers the replies, so that a client can read its own change.
 //! The core may run it on its own thread if the jobs are few and small ([`is_quick`]), and the
-//! engine does not lag.
+//! storage engine does not *lag*. It lags while it is slow to make changes durable, while its
+//! flushes are far behind, and for a while after a slow batch.
 
 mod meter;
 mod outlook;
@@ -82,15 +83,20 @@ pub struct Applier {
 pub fn is_quick(jobs: &[Job], has_large_reads: bool) -> bool {
     let mut count = 0;
     let mut bytes = 0;
-    jobs.iter().all(|job| {
-        let Job::Apply { entries, .. } = job else {
+    for job in jobs {
+        let is_still_quick = if let Job::Apply { entries, .. } = job {
+            count += entries.len();
+            bytes += entries.iter().filter_map(command_of).map(Bytes::len).sum::<usize>();
+            count <= QUICK_ENTRIES_MAX && bytes <= QUICK_BYTES_MAX && entries.iter().all(is_quick_entry)
+        } else {
             count += 1;
-            return count <= QUICK_ENTRIES_MAX && is_quick_routing(job, has_large_reads);
+            count <= QUICK_ENTRIES_MAX && is_quick_routing(job, has_large_reads)
         };
-        count += entries.len();
-        bytes += entries.iter().filter_map(command_of).map(Bytes::len).sum::<usize>();
-        count <= QUICK_ENTRIES_MAX && bytes <= QUICK_BYTES_MAX && entries.iter().all(is_quick_entry)
-    })
+        if !is_still_quick {
+            return false;
+        }
+    }
+    true
 }
 
 /// Whether a job other than applying is quick: a read of single keys, or small messages about
@@ -145,20 +151,20 @@ impl Applier {
     }
 
     fn work(&mut self, job: Job) {
-        let changes = matches!(job, Job::Apply { .. } | Job::Snapshot(_));
+        let is_write = matches!(job, Job::Apply { .. } | Job::Snapshot(_));
         let entries = if let Job::Apply { entries, .. } = &job { entries.len() } else { 0 };
         let began = Instant::now();
         self.meter.begin(&job, began);
-        self.expect(&job);
+        self.prepare_readers(&job);
         self.replica.work(self.now(), job, &mut self.out);
-        self.publish(changes, began);
+        self.publish(is_write, began);
         self.sweep_pace.add_work(entries, began.elapsed());
     }
 
     /// Prepares readers for a job, because a view can show its effects before they are published.
     /// From here on they look into their view for the users or the held keys, if the job may change
     /// those.
-    fn expect(&self, job: &Job) {
+    fn prepare_readers(&self, job: &Job) {
         let Shared { auth, shards, .. } = &*self.shared;
         match job {
             Job::Apply { entries, .. } => {
@@ -174,6 +180,7 @@ impl Applier {
                 }
             }
             Job::Snapshot(raft::Job::Install { .. }) => {
+                // The index 0 stands for a snapshot.
                 auth.expect(raft::Index(0));
                 shards.set_may_be_divided(true);
             }
@@ -181,55 +188,72 @@ impl Applier {
         }
     }
 
-    /// Publishes and counts the effects of the work since `began`. `changes` says that the work was
-    /// to change the store; in a divided keyspace other work may apply entries as well.
-    fn publish(&mut self, changes: bool, began: Instant) {
-        let replica = &mut self.replica;
-        self.shared.store.set_size(replica.usage());
+    /// Publishes and counts the effects of the work since `began`. `is_write` says that the work
+    /// was to change the store; in a divided keyspace other work may apply entries as well.
+    fn publish(&mut self, is_write: bool, began: Instant) {
+        self.shared.store.set_size(self.replica.usage());
 
         // A repair changes the store too, and applies the entries that have waited for it.
-        let is_damaged = replica.is_damaged();
-        let repairs = self.is_damaged || is_damaged;
-        self.is_damaged = is_damaged;
-        let changes = changes || repairs;
-        if !changes && !replica.is_divided() {
+        let was_damaged = self.is_damaged;
+        self.is_damaged = self.replica.is_damaged();
+        let is_repairing = was_damaged || self.is_damaged;
+        if !is_write && !is_repairing && !self.replica.is_divided() {
             return;
         }
 
-        let shared = &self.shared;
-        let applied = replica.point().index;
-        let changes = changes || self.published != applied;
+        let applied = self.replica.point().index;
+        let has_changed_store = is_write || is_repairing || self.published != applied;
         self.published = applied;
-        if changes {
-            shared.store.publish(replica.revision(), replica.compacted());
-            shared.outcomes.follow(replica.outcomes());
-            let layout = Some((replica.members_changed(), replica.shard_map().version));
-            if self.layout != layout {
-                self.layout = layout;
-                shared.outcomes.set_only_copy(replica.has_only_copy());
-            }
-            shared.alarms.publish(replica);
-            // The users can only have changed if `expect` has set the guard, or it was set before.
+        if has_changed_store {
+            self.publish_state(applied);
+        }
+        let replica = &mut self.replica;
+        if is_repairing {
+            publish_damage(replica, &self.shared, &self.data_dir);
+        }
+        self.reporter.follow(replica, &self.shared, began);
+        self.measure(has_changed_store, began);
+    }
+
+    /// Publishes the replica's state after the entry `applied`, and ends the watches if they may
+    /// not go on in it.
+    fn publish_state(&mut self, applied: raft::Index) {
+        let replica = &mut self.replica;
+        let shared = &self.shared;
+        shared.store.publish(replica.revision(), replica.compacted());
+        shared.outcomes.follow(replica.outcomes());
+        let layout = Some((replica.members_changed(), replica.shard_map().version));
+        if self.layout != layout {
+            self.layout = layout;
+            shared.outcomes.set_only_copy(replica.has_only_copy());
+        }
+        shared.alarms.publish(replica);
+
+        // `is_guarded` says that requests must be checked. The users can only have changed if
+        // `prepare_readers` has set it, or it was set before.
+        if shared.auth.is_guarded() {
             // Publishing clears it again if authentication is off.
-            let has_changed = shared.auth.is_guarded() && shared.auth.publish(replica.auth(), applied);
-            if has_changed && shared.auth.is_guarded() && !shared.freshness.is_current() {
+            let have_users_changed = shared.auth.publish(replica.auth(), applied);
+            if have_users_changed && shared.auth.is_guarded() && !shared.freshness.is_current() {
                 // The member may be behind the cluster, so it may have permitted these watches by
                 // users that were already out of date.
                 shared.clients.end_watches();
             }
-            shared.members.publish(replica);
-            if shared.moving.publish(replica) {
-                shared.clients.end_watches();
-            }
         }
-        if repairs {
-            publish_damage(replica, shared, &self.data_dir);
-        }
-        self.reporter.follow(replica, shared, began);
 
-        let tally = replica.take_tally();
+        shared.members.publish(replica);
+        let must_end_watches = shared.moving.publish(replica);
+        if must_end_watches {
+            shared.clients.end_watches();
+        }
+    }
+
+    /// Adds the work since `began` to the metrics, and notes whether it was a slow batch.
+    fn measure(&mut self, has_changed_store: bool, began: Instant) {
+        let shared = &self.shared;
+        let tally = self.replica.take_tally();
         let took = began.elapsed();
-        if changes {
+        if has_changed_store {
             self.meter.applied(&tally, took);
         }
         self.meter.routed(&tally);
@@ -277,7 +301,7 @@ impl QueueWorker for Applier {
     /// Does one step of the replica's idle work, such as the sweep.
     fn run_timers(&mut self) {
         let began = Instant::now();
-        let step_began = (self.meter.is_compacting() && self.has_idle_work).then_some(began);
+        let is_compaction_step = self.meter.is_compacting() && self.has_idle_work;
         let swept = self.replica.limit_sweep(self.sweep_pace.next_step());
         self.has_idle_work = self.replica.idle(self.now(), &mut self.out);
         if let Some(changes) = swept {
@@ -288,7 +312,7 @@ impl QueueWorker for Applier {
         let replica = &mut self.replica;
         self.shared.metrics.compacted_versions.inc_by(replica.take_swept_versions());
         if self.meter.is_compacting() {
-            self.meter.compacted(step_began.map(|began| began.elapsed()), !replica.is_compacting());
+            self.meter.compacted(is_compaction_step.then(|| began.elapsed()), !replica.is_compacting());
         }
         deliver(&mut self.out, &self.shared);
         self.shared.metrics.slow_watchers.set(signed(replica.watches_behind() as u64));

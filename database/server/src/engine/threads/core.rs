@@ -1,8 +1,10 @@
 //! Runs the node's state machine: feeds it inputs and carries out its effects.
 //!
-//! [`Core`] is the worker of the core's queue, so it runs on whichever thread is the combiner. It
-//! handles all waiting inputs as one *round*. The steps of a round only collect their writes,
-//! messages, responses and jobs, and `flush` hands these out at its end.
+//! [`Core`] is the worker of the core's queue, so it runs on whichever thread processes that queue
+//! at the time (the *combiner*). It handles all waiting inputs as one *round*. The steps of a round
+//! only collect their writes, messages, responses and jobs, and `flush` hands these out at its end.
+//! There `enqueue` leaves work to another thread, and `run_or_enqueue` does it on this one if no
+//! other is at it.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -41,7 +43,7 @@ pub struct Core {
 
     began: Instant,
     /// When the last step began.
-    stepped: Mono,
+    step_began: Mono,
     /// The id of the next command.
     next_request: u64,
     /// Writes that the disk does not have yet, and the ticket of the first.
@@ -52,14 +54,15 @@ pub struct Core {
     read_ahead: Option<ReadAhead>,
     is_only_voter: bool,
     leads: bool,
-    /// When the round's first step began, if this member leads.
-    leading_since: Option<Instant>,
+    /// When the round's first step as the leader began, for the metric of a leader's work.
+    leader_work_began: Option<Instant>,
     /// This and `effects` are empty between calls, and kept for their allocations.
     batch: Vec<ClientCommand>,
     effects: Vec<Effect<Node>>,
     /// The round's jobs for the replica, and its responses to clients.
     jobs: Vec<Job>,
     responses: Vec<(RequestId, ClientResponse)>,
+    /// The buffer in which writes are encoded.
     scratch: BytesMut,
 }
 
@@ -81,9 +84,9 @@ impl Core {
             runner: Runner::new(Ticket(next.0.saturating_sub(1))),
 
             began: Instant::now(),
-            stepped: Mono::ZERO,
+            step_began: Mono::ZERO,
             // A proposal is named by its member, boot number and id. A life on an older copy of the
-            // directory repeats a boot number, so the ids begin at random.
+            // directory repeats a boot number, so the ids begin at random, from 1 to 2^61.
             next_request: (random() >> 3) + 1,
             writes: Vec::new(),
             first_write: None,
@@ -91,7 +94,7 @@ impl Core {
             read_ahead: None,
             is_only_voter: false,
             leads: false,
-            leading_since: None,
+            leader_work_began: None,
             batch: Vec::new(),
             effects: Vec::new(),
             jobs: Vec::new(),
@@ -130,7 +133,7 @@ impl Core {
                 let _ = answer.send(self.node.successor(self.now()));
             }
             CoreInput::Unfit(is_unfit) => self.node.set_unfit(is_unfit),
-            CoreInput::RecordState => self.record(None, Vec::new()),
+            CoreInput::RecordState => self.record_step(None, Vec::new()),
         }
     }
 
@@ -176,12 +179,12 @@ impl Core {
     }
 
     fn step_node(&mut self, input: Input<Node>, effects: &mut Vec<Effect<Node>>) {
-        self.stepped = self.now();
-        if self.leading_since.is_none() && self.leads {
-            self.leading_since = Some(self.began + self.stepped.since_start());
+        self.step_began = self.now();
+        if self.leader_work_began.is_none() && self.leads {
+            self.leader_work_began = Some(self.began + self.step_began.since_start());
         }
         let credit = TransportCredit(&self.network.transport);
-        let context = Context { me: self.me, now: self.stepped, wall: wall(), credit: &credit };
+        let context = Context { me: self.me, now: self.step_began, wall: wall(), credit: &credit };
         let step = || self.runner.step(&mut self.node, &context, input, &mut RandomChoices, effects);
         if let Err(panic) = catch_unwind(AssertUnwindSafe(step)) {
             // The node panics when it finds that this member has lost data. The next start must
@@ -205,23 +208,28 @@ impl Core {
         // The step consumes its input.
         let described = words.input(&input, permit.map(Permit::frame));
         self.step_node(input, effects);
-        self.record(Some(described), words.effects(effects, self.runner.next_send(), self.runner.durable()));
+        self.record_step(
+            Some(described),
+            words.effects(effects, self.runner.next_send(), self.runner.durable()),
+        );
     }
 
-    fn record(&self, input: Option<Item>, effects: Vec<Item>) {
+    /// Adds a step to the recording, with the node's present state. Without an input, it records
+    /// only that state.
+    fn record_step(&self, input: Option<Item>, effects: Vec<Item>) {
         let step = Step { input, effects, state: Some(Words::state(&self.node)) };
         self.network.recorder.add(record::Event::Step(step));
     }
 
     /// Adds this round to the timeline that explains slow requests. It must come before any client
     /// of the round is answered.
-    fn mark(&self) {
+    fn add_to_timeline(&self) {
         if self.shared.clients.waiting() == 0 {
             return;
         }
         let node = &self.node;
         self.shared.inspection.timeline.add(Mark {
-            at: self.began + self.stepped.since_start(),
+            at: self.began + self.step_began.since_start(),
             term: node.raft().term().0,
             has_leader: node.leader().is_some(),
             next_request: self.next_request,
@@ -313,7 +321,7 @@ impl Core {
 
     /// Hands out what the steps produced. The disk takes longest, so its work goes first.
     fn flush(&mut self) {
-        self.mark();
+        self.add_to_timeline();
         // A single voter has nothing else to do while its disk writes. So under light load this
         // thread writes the log itself, after it has handed out everything else.
         let writes_here = self.is_only_voter
@@ -325,25 +333,34 @@ impl Core {
         }
 
         self.outbox.flush(&self.network);
-        if let Some(since) = self.leading_since.take() {
+        if let Some(since) = self.leader_work_began.take() {
             self.shared.metrics.leader_log_seconds.inc_by(since.elapsed().as_secs_f64());
         }
         if !self.responses.is_empty() {
             self.shared.clients.respond(self.responses.drain(..));
         }
-        if !self.jobs.is_empty() {
-            let applies_here = !self.shared.is_heavily_loaded() && self.shared.applies_quickly();
-            if applies_here && apply::is_quick(&self.jobs, self.shared.shards.has_large_reads()) {
-                self.shared.apply.run_or_enqueue(self.jobs.drain(..));
-            } else {
-                self.shared.apply.enqueue(self.jobs.drain(..));
-            }
-        }
+        self.flush_jobs();
         if writes_here {
             self.flush_writes(Combiner::run_or_enqueue);
         }
     }
 
+    /// Gives the replica the round's jobs. This thread does them itself if that is quick.
+    fn flush_jobs(&mut self) {
+        if self.jobs.is_empty() {
+            return;
+        }
+        let applies_here = !self.shared.is_heavily_loaded()
+            && self.shared.applies_quickly()
+            && apply::is_quick(&self.jobs, self.shared.shards.has_large_reads());
+        if applies_here {
+            self.shared.apply.run_or_enqueue(self.jobs.drain(..));
+        } else {
+            self.shared.apply.enqueue(self.jobs.drain(..));
+        }
+    }
+
+    /// Gives the disk the round's writes. `submit` is `enqueue` or `run_or_enqueue`.
     fn flush_writes(&mut self, submit: impl FnOnce(&Combiner<DiskWork>, [DiskWork; 1]) -> bool) {
         if let Some(first) = self.first_write.take() {
             let writes = std::mem::take(&mut self.writes);
@@ -354,7 +371,13 @@ impl Core {
 
     /// Publishes the node's state for the other threads.
     fn publish(&mut self) {
-        detection::follow(&mut self.node, self.stepped, &self.config, &self.shared, &self.network.transport);
+        detection::follow(
+            &mut self.node,
+            self.step_began,
+            &self.config,
+            &self.shared,
+            &self.network.transport,
+        );
         let node = &self.node;
         let index = node.raft().commit();
         let last_committed = EntryId { term: node.raft().log().term(index).unwrap_or_default(), index };

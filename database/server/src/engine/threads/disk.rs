@@ -54,55 +54,74 @@ impl Disk {
         }
     }
 
+    /// Appends all writes of `works` and syncs them at once. Only then does it truncate the log.
     fn write(&mut self, works: &mut VecDeque<DiskWork>) -> Result<(), LogError> {
-        let mut forget = None;
-        // The ticket of the last write, and the bytes of all writes, that the coming sync covers.
-        let mut last = None;
-        let mut appended = 0;
         let woke = Instant::now();
-        // The store's format 4 is what keeps older versions out.
+        // A store that separates values has format 4, which is what keeps older versions out.
         self.has_new_format = self.has_new_format || self.shared.store.views.separates_values();
+
+        let mut last_ticket = None;
+        let mut unsynced_bytes = 0;
+        let mut forget_before = None;
         while let Some(work) = works.pop_front() {
             match work {
-                DiskWork::Append { first, mut writes } => {
+                DiskWork::Append { first, writes } => {
                     assert_eq!(self.log.next_number().0, first.0, "a ticket is its record's number");
-                    if self.has_new_format {
-                        self.compressor.compress(&self.log, &mut writes);
-                    }
-                    let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
-                    self.shared.metrics.wal_write_bytes.inc_by(signed(bytes as u64));
-                    // Only the last write before a sync may be padded, which saves the next sync a
-                    // block.
-                    if self.has_new_format && works.is_empty() {
-                        padding::pad(&self.log, appended, &mut writes);
-                    }
-                    appended += bytes;
-                    append(&mut self.log, &writes)?;
-                    self.shared.disk.progress().step();
-                    last = Some(Ticket(self.log.next_number().0 - 1));
+                    let is_last_work = works.is_empty();
+                    let bytes = self.append(writes, unsynced_bytes, is_last_work)?;
+                    unsynced_bytes += bytes;
+                    last_ticket = Some(Ticket(self.log.next_number().0 - 1));
                 }
-                DiskWork::Forget { before } => forget = Some(before),
+                DiskWork::Forget { before } => forget_before = Some(before),
             }
         }
 
-        if let Some(last) = last {
-            let began = Instant::now();
-            self.log.sync()?;
-            let took = began.elapsed();
-            self.shared.metrics.wal_fsync_seconds.observe(took.as_secs_f64());
-            self.shared.metrics.wal_write_seconds.observe((began - woke).as_secs_f64());
-            self.shared.set_syncs_quickly(took <= QUICK_SYNC);
-            let now = Instant::now();
-            self.settle_at = Some(now + SETTLE_AFTER);
-            self.shared.inspection.syncs.add(now, took);
-            self.shared.submit([CoreInput::Durable(last)]);
+        if let Some(last_ticket) = last_ticket {
+            self.sync(last_ticket, woke)?;
         }
-
-        if let Some(before) = forget {
+        if let Some(before) = forget_before {
             let next = self.log.next_number().0;
             assert!(before.0 <= next, "expected to forget records before {next} at most, found {before:?}");
             self.log.forget(RecordNumber(before.0))?;
         }
+        Ok(())
+    }
+
+    /// Appends writes behind the `unsynced_bytes` that wait for the same sync. Returns their own
+    /// bytes, after compression and without padding.
+    fn append(
+        &mut self,
+        mut writes: Vec<Bytes>,
+        unsynced_bytes: usize,
+        is_last_work: bool,
+    ) -> Result<usize, LogError> {
+        if self.has_new_format {
+            self.compressor.compress(&self.log, &mut writes);
+        }
+        let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
+        self.shared.metrics.wal_write_bytes.inc_by(signed(bytes as u64));
+        // Only the last write before a sync may be padded, which saves the next sync a block.
+        if self.has_new_format && is_last_work {
+            padding::pad(&self.log, unsynced_bytes, &mut writes);
+        }
+        append_in_batches(&mut self.log, &writes)?;
+        self.shared.disk.progress().step();
+        Ok(bytes)
+    }
+
+    /// Syncs the log, and tells the core that all writes up to `last_ticket` are durable. `woke` is
+    /// when the work on them began, for the metrics.
+    fn sync(&mut self, last_ticket: Ticket, woke: Instant) -> Result<(), LogError> {
+        let began = Instant::now();
+        self.log.sync()?;
+        let took = began.elapsed();
+        self.shared.metrics.wal_fsync_seconds.observe(took.as_secs_f64());
+        self.shared.metrics.wal_write_seconds.observe((began - woke).as_secs_f64());
+        self.shared.set_syncs_quickly(took <= QUICK_SYNC);
+        let now = Instant::now();
+        self.settle_at = Some(now + SETTLE_AFTER);
+        self.shared.inspection.syncs.add(now, took);
+        self.shared.submit([CoreInput::Durable(last_ticket)]);
         Ok(())
     }
 
@@ -149,7 +168,7 @@ impl QueueWorker for Disk {
 }
 
 /// Appends in batches that fit into a segment.
-fn append(log: &mut Log, writes: &[Bytes]) -> Result<(), LogError> {
+fn append_in_batches(log: &mut Log, writes: &[Bytes]) -> Result<(), LogError> {
     let bytes_max = log.options().batch_bytes_max();
     let mut rest = writes;
     while !rest.is_empty() {
@@ -158,7 +177,7 @@ fn append(log: &mut Log, writes: &[Bytes]) -> Result<(), LogError> {
             bytes += frame_bytes(write.len());
             bytes <= bytes_max
         });
-        // The log refuses a write that fits into no segment, and says why.
+        // A write that fits into no segment is passed on alone. The log refuses it, and says why.
         let (batch, later) = rest.split_at(fits.count().max(1));
         log.append(batch)?;
         rest = later;

@@ -54,6 +54,7 @@ impl ReadAhead {
         for envelope in entries.iter().filter_map(Envelope::of) {
             let Some(operation) = envelope.change.operation() else { continue };
             let mut last = None;
+            // `all_keys` goes on to the next key as long as the closure returns `true`.
             operation.all_keys(&mut |key| {
                 // A transaction of Kubernetes names its key three times.
                 let is_new = last.as_ref() != Some(key);

@@ -1,5 +1,10 @@
 //! Requests without gRPC on an HTTP/2 connection, which are called *plain*. The connection's
 //! `responder` answers them, and this file carries their bodies in both directions.
+//!
+//! A response goes out in steps. Each is a future among the connection's pending ones, and its
+//! `Completed` leads to the next: `PlainHead` to `send_plain_head`, and each `PlainData` to
+//! `wait_for_plain_data`, until `PlainEnd`. The steps pass on the receiver `closed`, which resolves
+//! when the request is dropped.
 
 use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, Uri};
 use bytes::{Bytes, BytesMut};

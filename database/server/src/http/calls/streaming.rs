@@ -1,5 +1,7 @@
 //! Calls whose stream stays open: Watch, LeaseKeepAlive and Health/Watch. Calls with a response in
-//! pieces start here too, once their user is known.
+//! pieces start here too, once their user is known. Each connection has one [`Calls`], whose
+//! `pending` has the futures that its open calls wait for, such as the user of a call, the
+//! outputs of a watch stream, and the renewal of a lease. This file handles the results of those.
 //!
 //! Request messages are taken one by one, as the call has use for them. Bytes that are not taken
 //! are not released, so the client's window closes. While a client reads too slowly, no more of its
@@ -23,7 +25,7 @@ use crate::api::watch::{Answer, Session};
 use crate::api::{HealthService, InspectService, errors};
 use crate::http::counters::ActiveRpc;
 use crate::http::methods::decode;
-use crate::member_api::{Credentials, MemberApi, WatchOutput, WatchStream};
+use crate::member_api::{Credentials, MemberApi, Pieces, SnapshotFormat, WatchOutput, WatchStream};
 
 /// The request messages of one call.
 #[derive(Default)]
@@ -80,7 +82,9 @@ impl<B: MemberApi> Calls<B> {
         call: StreamingCall,
         credentials: Option<Credentials>,
     ) {
-        let Some(credentials) = credentials else { return self.start_stream(http, stream, rpc, call, None) };
+        let Some(credentials) = credentials else {
+            return self.start_stream(http, stream, rpc, call, Ok(None));
+        };
         // The request stays in memory while the user is being identified, which may have to wait
         // for a leader. So a large one counts against the limit of waiting bytes until then.
         let permit = match &call {
@@ -108,33 +112,28 @@ impl<B: MemberApi> Calls<B> {
     ) {
         // The client may have reset the stream.
         if let Some(Call { rpc, state: CallState::Identifying(call) }) = self.remove(stream) {
-            self.start_stream(http, stream, rpc, call, Some(caller));
+            self.start_stream(http, stream, rpc, call, caller.map(Some));
         }
     }
 
-    /// Starts a streaming call. `caller` is the result of identifying its user, or `None` while
-    /// authentication is disabled.
+    /// Starts a streaming call. `caller` is the result of identifying its user, or `Ok(None)` while
+    /// authentication is disabled. A watch opens its stream here. The other calls each get a
+    /// channel with the pieces of their response.
     fn start_stream(
         &mut self,
         http: &mut Connection,
         stream: StreamId,
         mut rpc: ActiveRpc,
         call: StreamingCall,
-        caller: Option<Result<Caller, Status>>,
+        caller: Result<Option<Caller>, Status>,
     ) {
-        // Streamed ranges and snapshots get an entry in the records of who calls the member.
-        let request = match &call {
-            StreamingCall::Range(request) => Some(request),
-            StreamingCall::Snapshot(..) => Some(&Bytes::new()),
-            _ => None,
-        };
-        if let (Some(request), Ok(caller)) = (request, caller.clone().transpose()) {
-            rpc.entry = self.dispatch.begin_stream(rpc.method, request, caller).map(Box::new);
+        if let Ok(caller) = &caller {
+            self.begin_accounting(&mut rpc, &call, caller.as_ref());
         }
 
         let started = match call {
             StreamingCall::Watch { inbound, requires_leader, token } => {
-                match self.watch_session(requires_leader, caller) {
+                match self.watch_session(requires_leader, caller.transpose()) {
                     Ok((session, outputs)) => {
                         let session = Box::new(session.with_token(token));
                         let state = CallState::Watch { inbound, requires_leader, session };
@@ -144,23 +143,19 @@ impl<B: MemberApi> Calls<B> {
                 }
                 return;
             }
-            StreamingCall::Snapshot(format, lost) => caller.transpose().and_then(|_| {
-                let backend = &self.dispatch.edge.backend;
-                let pieces = match lost.as_deref().map(super::unary::lost_shards).transpose()? {
-                    Some((planned, ranks)) => backend.snapshot_without(format, planned, &ranks),
-                    None => backend.snapshot(format),
-                };
-                Ok((pieces?, CallState::SendingSnapshot))
+            StreamingCall::Snapshot(format, lost_shards) => caller.and_then(|_| {
+                let pieces = self.snapshot_pieces(format, lost_shards.as_deref())?;
+                Ok((pieces, CallState::SendingSnapshot))
             }),
-            StreamingCall::Observe { request, requires_leader } => caller.transpose().and_then(|caller| {
+            StreamingCall::Observe { request, requires_leader } => caller.and_then(|caller| {
                 let (leaders, task) = self.dispatch.observe(request, caller)?;
                 Ok((leaders, CallState::Observing { requires_leader, _task: task }))
             }),
-            StreamingCall::Range(request) => caller.transpose().and_then(|caller| {
+            StreamingCall::Range(request) => caller.and_then(|caller| {
                 let (messages, task) = self.dispatch.range_stream(request, caller)?;
                 Ok((messages, CallState::StreamingRange { _task: task }))
             }),
-            StreamingCall::Record(request) => caller.transpose().and_then(|_| {
+            StreamingCall::Record(request) => caller.and_then(|_| {
                 let service = InspectService(Arc::clone(&self.dispatch.edge));
                 let records = service.begin_recording(&decode(request)?)?;
                 Ok((records, CallState::Recording))
@@ -170,6 +165,26 @@ impl<B: MemberApi> Calls<B> {
             Ok((pieces, state)) => self.start_pieces(http, stream, rpc, pieces, state),
             Err(status) => end(http, stream, rpc, &status),
         }
+    }
+
+    /// Gives a streamed range or a snapshot an entry in the records of who calls the member.
+    fn begin_accounting(&self, rpc: &mut ActiveRpc, call: &StreamingCall, caller: Option<&Caller>) {
+        let no_request = Bytes::new();
+        let request = match call {
+            StreamingCall::Range(request) => request,
+            StreamingCall::Snapshot(..) => &no_request,
+            _ => return,
+        };
+        rpc.entry = self.dispatch.begin_stream(rpc.method, request, caller.cloned()).map(Box::new);
+    }
+
+    /// Begins a snapshot. `lost_shards` is the header that names the shards to leave out, if the
+    /// client has sent one.
+    fn snapshot_pieces(&self, format: SnapshotFormat, lost_shards: Option<&[u8]>) -> Result<Pieces, Status> {
+        let backend = &self.dispatch.edge.backend;
+        let Some(header) = lost_shards else { return Ok(backend.snapshot(format)?) };
+        let (planned, ranks) = super::unary::lost_shards(header)?;
+        Ok(backend.snapshot_without(format, planned, &ranks)?)
     }
 
     /// Opens the session of a watch stream. As in etcd, an unknown user may open the stream, and

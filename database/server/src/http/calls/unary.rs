@@ -9,6 +9,7 @@ use tonic::{Code, Status};
 use super::pending::{Completed, Pending};
 use super::{Call, CallState, Calls, StreamingCall, end};
 use crate::api::range_pieces::RangeMessage;
+use crate::http::counters::ActiveRpc;
 use crate::http::dispatch::Dispatched;
 use crate::http::methods::{self, Handler};
 use crate::member_api::{Credentials, MemberApi, SnapshotFormat};
@@ -99,6 +100,7 @@ impl<B: MemberApi> Calls<B> {
 
         let dispatch = &self.dispatch;
         let caller = |credentials: Option<_>| credentials.map(|found| dispatch.identify(rpc.method, found));
+        // The arms for the methods whose response is a stream return at once.
         let dispatched = match methods::handler(rpc.method) {
             Handler::Unary(handler) => match credentials {
                 // Earlier versions of Synod's commands ask for the status without a login, and must
@@ -137,8 +139,21 @@ impl<B: MemberApi> Calls<B> {
         };
 
         match dispatched {
+            Ok(dispatched) => self.answer_or_wait(http, stream, rpc, dispatched),
             Err(status) => self.reject(http, stream, rpc, &status),
-            Ok(Dispatched::Ready(response, entry)) => {
+        }
+    }
+
+    /// Sends the response if it is ready. Otherwise it keeps the call open, to be answered later.
+    fn answer_or_wait(
+        &mut self,
+        http: &mut Connection,
+        stream: StreamId,
+        rpc: ActiveRpc,
+        dispatched: Dispatched,
+    ) {
+        match dispatched {
+            Dispatched::Ready(response, entry) => {
                 let bytes = http.answer(stream, |out| response.encode(out));
                 self.count_sent(bytes);
                 if let Some(entry) = entry {
@@ -146,16 +161,17 @@ impl<B: MemberApi> Calls<B> {
                 }
                 rpc.end(Code::Ok);
             }
-            Ok(Dispatched::Pending(response)) => {
+            Dispatched::Pending(response) => {
                 self.pending.push(Pending::Response(stream, response));
                 self.insert(stream, rpc, CallState::Responding);
             }
-            Ok(Dispatched::LargeRange(response, task)) => {
+            Dispatched::LargeRange(response, task) => {
                 let completed = response.map(move |response| Completed::Range(stream, response));
                 self.pending.push(Pending::other(completed));
                 self.insert(stream, rpc, CallState::ReadingRange { _task: task });
             }
-            Ok(Dispatched::InLine(response, client)) => {
+            // The call waits in line, for example for a lock.
+            Dispatched::InLine(response, client) => {
                 self.pending.push(Pending::Response(stream, response));
                 self.insert(stream, rpc, CallState::InLine { _client: client });
             }

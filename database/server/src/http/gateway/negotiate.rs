@@ -35,48 +35,34 @@ impl<B: MemberApi> Gateway<B> {
         }
 
         let field = headers.get(header::AUTHORIZATION).and_then(|field| field.to_str().ok());
-        // The result of the login; `None` if the request has no ticket.
-        let login = match field.filter(|field| Negotiated::is_offer(field)) {
-            Some(offer) => Some(self.log_in(offer, deadline).await),
-            None => None,
+        let Some(offer) = field.filter(|field| Negotiated::is_offer(field)) else {
+            let answer = self.call(path, metadata, deadline, input).await;
+            // Many clients show their ticket only after the status 401 with the bare scheme.
+            return respond(ask_for_missing_user(answer), Negotiated::SCHEME, None);
         };
-        // Many clients show their ticket only after the status 401 with the bare scheme.
-        let challenge = if login.is_some() { Negotiated::REJECTION } else { Negotiated::SCHEME };
+
         let is_login = method == Some(RpcMethod::Authenticate);
-        let (answer, reply) = match login {
-            Some(Ok(login)) if is_login => (
-                Answer::Whole(StatusCode::OK, json!({ "token": login.token }).to_string()),
-                Some(login.reply),
-            ),
-            Some(Ok(login)) => {
+        let (answer, reply) = match self.log_in(offer, deadline).await {
+            Ok(login) if is_login => {
+                let body = json!({ "token": login.token }).to_string();
+                (Answer::Whole(StatusCode::OK, body), Some(login.reply))
+            }
+            Ok(login) => {
                 metadata.token = Some(login.token.into());
                 (self.call(path, metadata, deadline, input).await, Some(login.reply))
             }
-            Some(Err(status)) if status.code() == Code::Unauthenticated => {
+            Err(status) if status.code() == Code::Unauthenticated => {
                 self.dispatch.reject(RpcMethod::Authenticate, &status);
                 (Answer::refusal(&status, false), None)
             }
-            // Any other failure refuses the request too, with one exception: while authentication
-            // is disabled, a request for another method than Authenticate needs no login.
-            Some(Err(status)) if is_login || status.message() != AUTH_NOT_ENABLED.text => {
-                (Answer::refusal(&status, false), None)
+            // While authentication is disabled, other methods than Authenticate need no login.
+            Err(status) if !is_login && status.message() == AUTH_NOT_ENABLED.text => {
+                let answer = self.call(path, metadata, deadline, input).await;
+                (ask_for_missing_user(answer), None)
             }
-            // The call runs without a ticket. If it needs a user, the status 401 asks for one.
-            Some(Err(_)) | None => match self.call(path, metadata, deadline, input).await {
-                Answer::Whole(_, error) if lacks_user(&error) => {
-                    (Answer::Whole(StatusCode::UNAUTHORIZED, error), None)
-                }
-                answer => (answer, None),
-            },
+            Err(status) => (Answer::refusal(&status, false), None),
         };
-
-        let mut response = answer.into_response();
-        let is_refused = response.status() == StatusCode::UNAUTHORIZED;
-        let challenge = if is_refused { Some(challenge.to_owned()) } else { reply };
-        if let Some(challenge) = challenge.and_then(|challenge| HeaderValue::try_from(challenge).ok()) {
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
-        }
-        response
+        respond(answer, Negotiated::REJECTION, reply)
     }
 
     async fn log_in(&self, offer: &str, deadline: Option<Instant>) -> Result<Negotiated, Status> {
@@ -86,6 +72,26 @@ impl<B: MemberApi> Gateway<B> {
             None => login.await,
         };
         Ok(login?)
+    }
+}
+
+/// The response for an answer. Its `WWW-Authenticate` is the `challenge` if the status is 401, and
+/// otherwise the `reply`, if there is one.
+fn respond(answer: Answer, challenge: &str, reply: Option<String>) -> Response<Body> {
+    let mut response = answer.into_response();
+    let is_refused = response.status() == StatusCode::UNAUTHORIZED;
+    let field = if is_refused { Some(challenge.to_owned()) } else { reply };
+    if let Some(field) = field.and_then(|field| HeaderValue::try_from(field).ok()) {
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, field);
+    }
+    response
+}
+
+/// Gives the status 401, which asks for a ticket, to a call that has failed for lack of a user.
+fn ask_for_missing_user(answer: Answer) -> Answer {
+    match answer {
+        Answer::Whole(_, error) if lacks_user(&error) => Answer::Whole(StatusCode::UNAUTHORIZED, error),
+        answer => answer,
     }
 }
 

@@ -3,6 +3,8 @@
 //! A neutral value requests nothing; etcd's default is always one. Other values are refused if the
 //! member would lack a behaviour that its operator relies on. Where they only tune a part that
 //! Synod does not have, or request behaviour that is always on, they are ignored with a note.
+//!
+//! If a flag has several neutral values, `|` separates them, as in `0s|100ms`.
 
 use super::{Kind, RefusedFlag};
 

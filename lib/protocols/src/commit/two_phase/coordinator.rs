@@ -3,7 +3,8 @@
 //!
 //! About a transaction that it does not know, a coordinator answers with the presumed outcome. So
 //! the `Presumption` determines which decisions it must record and have acknowledged. A message is
-//! *forced* if it waits until the transaction's newest record is durable.
+//! *forced* if it waits until the transaction's newest record is durable. A participant is
+//! *in doubt* from its vote Yes until it learns the decision.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -14,6 +15,9 @@ use super::{
     Event, Fx, Message, Outcome, Presumption, Record, Refusal, Reply, Resource, Timer, TransactionId,
     TwoPhase, Vote,
 };
+
+/// The argument of `send` that makes a message wait for the transaction's newest record.
+const FORCED: bool = true;
 
 /// The phase of a transaction at its coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -87,7 +91,7 @@ impl<R: Resource> TwoPhase<R> {
             work.iter().filter(|(_, part)| askable(part)).map(|(node, _)| *node).collect();
         for (participant, part) in work {
             let peers = changing.iter().filter(|peer| *peer != participant).copied().collect();
-            self.send(*participant, Message::Prepare { transaction, work: part.clone(), peers }, true, fx);
+            self.send(*participant, Message::Prepare { transaction, work: part.clone(), peers }, FORCED, fx);
         }
     }
 
@@ -125,23 +129,10 @@ impl<R: Resource> TwoPhase<R> {
 
         // Participants that voted No or read-only need no decision. Silent ones may have voted Yes.
         let concerned = |node: &NodeId| matches!(votes.get(node), None | Some(Vote::Yes));
-        let told: BTreeSet<NodeId> = work.keys().copied().filter(concerned).collect();
+        let recipients: BTreeSet<NodeId> = work.keys().copied().filter(concerned).collect();
 
-        let presumption = self.config.presumption;
-        // Before the decision, the only possible record is `Collecting`.
-        let collecting = self.log_state.coordinated.contains_key(&transaction);
-        let mut forced = false;
-        if told.is_empty() {
-            if collecting {
-                // No participant is in doubt, so nothing waits for this record.
-                self.write(transaction, Record::Ended { transaction }, fx);
-            }
-        } else if presumption.records(outcome) {
-            self.write(transaction, Record::Decided { transaction, outcome, told: told.clone() }, fx);
-            forced = !self.config.flaws.tell_before_durable;
-        }
-
-        for participant in &told {
+        let forced = self.record_decision(transaction, outcome, &recipients, fx);
+        for participant in &recipients {
             self.send(*participant, Message::Decision { transaction, outcome }, forced, fx);
         }
         self.journal.emit(Event::Decided(transaction, outcome));
@@ -152,10 +143,34 @@ impl<R: Resource> TwoPhase<R> {
             fx.reply(client, reply);
         }
 
-        if !told.is_empty() && presumption.acknowledges(outcome) {
-            self.coordinating.insert(transaction, Phase::Telling { outcome, unacknowledged: told });
+        if !recipients.is_empty() && self.config.presumption.acknowledges(outcome) {
+            self.coordinating.insert(transaction, Phase::Telling { outcome, unacknowledged: recipients });
             fx.arm(Timer::Acks(transaction), self.config.retry..=self.config.retry);
         }
+    }
+
+    /// Writes the record that a decision for these `recipients` needs, if any. Returns whether the
+    /// decision is forced, so that its messages and the reply wait for that record.
+    fn record_decision(
+        &mut self,
+        transaction: TransactionId,
+        outcome: Outcome,
+        recipients: &BTreeSet<NodeId>,
+        fx: &mut Fx<R>,
+    ) -> bool {
+        if recipients.is_empty() {
+            // Before the decision, the only possible record is `Collecting`.
+            if self.log_state.coordinated.contains_key(&transaction) {
+                // No participant is in doubt, so nothing waits for this record.
+                self.write(transaction, Record::Ended { transaction }, fx);
+            }
+            return false;
+        }
+        if !self.config.presumption.records(outcome) {
+            return false;
+        }
+        self.write(transaction, Record::Decided { transaction, outcome, told: recipients.clone() }, fx);
+        !self.config.flaws.tell_before_durable
     }
 
     /// Counts an acknowledgement. After the last one, the coordinator forgets the transaction.
@@ -181,7 +196,7 @@ impl<R: Resource> TwoPhase<R> {
         let outcome = *outcome;
         let silent: Vec<NodeId> = unacknowledged.iter().copied().collect();
         for participant in silent {
-            self.send(participant, Message::Decision { transaction, outcome }, true, fx);
+            self.send(participant, Message::Decision { transaction, outcome }, FORCED, fx);
         }
         fx.arm(Timer::Acks(transaction), self.config.retry..=self.config.retry);
     }
@@ -194,7 +209,7 @@ impl<R: Resource> TwoPhase<R> {
             Some(Phase::Telling { outcome, .. }) => *outcome,
             None => self.config.presumption.presumed(),
         };
-        self.send(from, Message::Decision { transaction, outcome }, true, fx);
+        self.send(from, Message::Decision { transaction, outcome }, FORCED, fx);
     }
 
     /// Continues after a restart: repeats the decisions, and aborts what was undecided.

@@ -147,7 +147,7 @@ impl Process {
     }
 
     /// The number of hellos that each process takes: L - 1.
-    fn hears(&self) -> usize {
+    fn hellos_needed(&self) -> usize {
         majority(self.processes.len()) - 1
     }
 
@@ -180,7 +180,7 @@ impl Process {
             return;
         }
         match message {
-            Message::Hello if self.heard.len() < self.hears() => {
+            Message::Hello if self.heard.len() < self.hellos_needed() => {
                 self.heard.insert(from);
             }
             Message::Hello => {}
@@ -194,20 +194,22 @@ impl Process {
     /// Whether the sender is a member, and names the right number of other members.
     fn is_valid(&self, from: NodeId, message: &Message) -> bool {
         // A second message must name exactly L - 1 other members.
-        let has_heard = match message {
+        let is_well_formed = match message {
             Message::Hello => true,
             Message::Heard { others, .. } => {
-                others.len() == self.hears() && !others.contains(&from) && others.is_subset(&self.processes)
+                others.len() == self.hellos_needed()
+                    && !others.contains(&from)
+                    && others.is_subset(&self.processes)
             }
         };
-        has_heard && from != self.me && self.processes.contains(&from)
+        is_well_formed && from != self.me && self.processes.contains(&from)
     }
 
     /// Sends the second message once it has enough hellos (rule 2), and decides once it knows the
     /// initial clique (rule 3).
     fn go_on(&mut self, fx: &mut Effects<'_, Self>) {
         let Some(input) = self.input else { return };
-        if !self.said.contains_key(&self.me) && self.heard.len() == self.hears() {
+        if !self.said.contains_key(&self.me) && self.heard.len() == self.hellos_needed() {
             self.said.insert(self.me, Second { input, heard: self.heard.clone() });
             self.broadcast(&Message::Heard { input, others: self.heard.clone() }, fx);
         }

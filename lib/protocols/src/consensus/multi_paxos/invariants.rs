@@ -30,7 +30,8 @@ struct Disk {
     promised: Ballot,
     /// The votes and the chosen values after the node's snapshot.
     slots: BTreeMap<Slot, Held>,
-    /// The last slot up to which the node knows all values to be chosen, and has them on disk.
+    /// The end of the *chosen prefix*: the node knows all values up to this slot to be chosen, and
+    /// has them on disk.
     all: Slot,
 }
 
@@ -40,6 +41,42 @@ struct Held {
     /// The ballot of the vote, or the default ballot if the value is known to be chosen.
     ballot: Ballot,
     digest: u64,
+}
+
+impl Disk {
+    /// Stops tracking the slots in the node's snapshot, and shortens the chosen prefix if needed: a
+    /// restart may forget that votes are chosen, but not the votes.
+    fn follow_restart_and_snapshot(&mut self, node: &MultiPaxos) {
+        let log = node.log();
+        self.all = self.all.min(log.chosen()).max(log.snapshot().slot);
+        while self.slots.first_key_value().is_some_and(|(slot, _)| *slot <= log.snapshot().slot) {
+            self.slots.pop_first();
+        }
+    }
+
+    /// Extends the chosen prefix by the chosen values that have become durable.
+    fn record_chosen(&mut self, node: &MultiPaxos) {
+        let log = node.log();
+        while self.all < log.chosen() && node.is_durable(self.all.next()) {
+            self.all = self.all.next();
+            let value = log.value(self.all).map_or(0, digest);
+            self.slots.insert(self.all, Held { ballot: Ballot::default(), digest: value });
+        }
+    }
+
+    /// Checks that each slot that had a durable value still has a vote, or is chosen.
+    fn check_none_forgotten(&self, node: &MultiPaxos) -> Result<(), BrokenInvariant> {
+        let log = node.log();
+        let is_lost = |slot: &&Slot| **slot > log.chosen() && !log.votes().contains_key(slot);
+        let mut after_prefix = self.slots.keys().rev().take_while(|slot| **slot > self.all);
+        match after_prefix.find(is_lost) {
+            Some(slot) => Err(BrokenInvariant::new(
+                "votes kept",
+                format!("{} had accepted a value in slot {slot}, and has forgotten it", node.id()),
+            )),
+            None => Ok(()),
+        }
+    }
 }
 
 impl History {
@@ -77,12 +114,7 @@ impl History {
         let disk = self.nodes.entry(node.id()).or_default();
         let id = node.id();
         let log = node.log();
-        // A restart may forget that votes are chosen, but not the votes. So `all` can go back. The
-        // slots in the snapshot are no longer tracked.
-        disk.all = disk.all.min(log.chosen()).max(log.snapshot().slot);
-        while disk.slots.first_key_value().is_some_and(|(slot, _)| *slot <= log.snapshot().slot) {
-            disk.slots.pop_first();
-        }
+        disk.follow_restart_and_snapshot(node);
 
         // Compares each vote with the other votes of its ballot, and records it if it is durable.
         for (slot, vote) in log.votes() {
@@ -102,22 +134,8 @@ impl History {
             }
         }
 
-        // Records the chosen values that have become durable.
-        while disk.all < log.chosen() && node.is_durable(disk.all.next()) {
-            disk.all = disk.all.next();
-            let value = log.value(disk.all).map_or(0, digest);
-            disk.slots.insert(disk.all, Held { ballot: Ballot::default(), digest: value });
-        }
-
-        // Each slot that had a durable value must still have a vote, or be chosen.
-        let is_lost = |slot: &&Slot| **slot > log.chosen() && !log.votes().contains_key(slot);
-        match disk.slots.keys().rev().take_while(|slot| **slot > disk.all).find(is_lost) {
-            Some(slot) => Err(BrokenInvariant::new(
-                "votes kept",
-                format!("{} had accepted a value in slot {slot}, and has forgotten it", node.id()),
-            )),
-            None => Ok(()),
-        }
+        disk.record_chosen(node);
+        disk.check_none_forgotten(node)
     }
 
     /// A value that is known to be chosen is on the disks of a majority of the members that choose
@@ -130,12 +148,12 @@ impl History {
                 let sentence = format!("{} has a snapshot of slot {slot} before it was chosen", node.id());
                 return Err(BrokenInvariant::new("durability", sentence));
             };
-            let has = |node: NodeId| {
+            let has_on_disk = |node: NodeId| {
                 let disk = self.nodes.get(&node);
                 let held = disk.and_then(|disk| disk.slots.get(&slot));
                 held.is_some_and(|held| held.digest == digest(value))
             };
-            if !log.members().decide(slot, has) {
+            if !log.members().decide(slot, has_on_disk) {
                 let id = node.id();
                 let members = log.members().at(slot);
                 let sentence = format!(

@@ -4,6 +4,10 @@
 //! Made Simple", section 3). Commands follow, one or more in a slot. The leader is at most
 //! [`Config::window`](super::Config::window) slots ahead of the *chosen prefix*, which is the log
 //! up to the first slot that is not known to be chosen.
+//!
+//! A change of members applies one window after its own slot. With a window of 8, a change that is
+//! chosen in slot 20 lets the new set of members choose the slots from 28 on. `members.newest()` is
+//! that first slot of the newest set.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -255,13 +259,13 @@ impl MultiPaxos {
     /// clients. A slot waits until all before it are chosen. Then the leader handles a change of
     /// members, and goes on with the proposals and reads that have waited.
     fn choose_accepted(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let known = self.log.chosen();
+        let chosen_before = self.log.chosen();
         let members = self.log.members();
-        let newest = members.newest();
+        let newest_set_before = members.newest();
         let Some(proposer) = &mut self.proposer else { return };
         let Some(leadership) = &mut proposer.leadership else { return };
 
-        let mut last = known;
+        let mut last = chosen_before;
         let mut answers = Vec::new();
         while let Some(entry) = leadership.open.first_entry()
             && members.decide(*entry.key(), |node| entry.get().accepted_by.contains(&node))
@@ -271,7 +275,7 @@ impl MultiPaxos {
             leadership.open_bytes -= proposal.bytes;
             answers.extend(proposal.requests.into_iter().map(|id| (id, slot)));
         }
-        if last == known {
+        if last == chosen_before {
             return;
         }
 
@@ -280,7 +284,7 @@ impl MultiPaxos {
             fx.reply(id, Reply::Chosen(slot));
         }
 
-        self.dismiss_members(known, fx);
+        self.dismiss_members(chosen_before, fx);
         if !self.is_member() {
             fx.note("multi_paxos.removed", 1);
             // A last heartbeat shows the new members that the change is chosen.
@@ -288,7 +292,7 @@ impl MultiPaxos {
             self.step_down(fx);
             return;
         }
-        if self.log.members().newest() != newest {
+        if self.log.members().newest() != newest_set_before {
             self.prepare_new_members(fx);
         }
         self.propose_waiting(cx, fx);

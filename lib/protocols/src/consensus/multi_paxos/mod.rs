@@ -278,6 +278,7 @@ impl MultiPaxos {
     }
 
     fn receive(&mut self, cx: &Context<'_>, from: NodeId, message: Message, fx: &mut Fx) {
+        // `is_credible` also raises `seen`, which only a valid message may do.
         if !self.is_valid(from, &message) || !self.is_credible(&message) {
             fx.note("multi_paxos.nonsense", 1);
             return;

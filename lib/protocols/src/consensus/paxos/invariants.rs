@@ -1,6 +1,9 @@
 //! The invariants of a group: agreement and validity, and the requirements from which "Paxos Made
 //! Simple" derives them (section 2.2: P1a, P2b, P2c).
 //!
+//! An acceptor's *pledge* has its promise and its last *vote*, the proposal that it has accepted. A
+//! proposal is *chosen* once a quorum has durable votes for it.
+//!
 //! The requirements are checked one by one, because a run that violates P2c may need many more
 //! steps until two nodes disagree. A [`History`] observes a node after each of its steps, before
 //! its effects are carried out, and remembers every vote that was ever durable. It sees nodes, not
@@ -106,12 +109,13 @@ impl<V: Value> History<V> {
         let node = paxos.id();
         let old = &past.durable;
         let new = paxos.durable_pledge();
-        let ballot = |pledge: &Pledge<V>| pledge.accepted.as_ref().map(|proposal| proposal.ballot);
         if new.promised < old.promised {
             let sentence = format!("{node} had promised {}, and now only {}", old.promised, new.promised);
             return Err(BrokenInvariant::new("P1a", sentence));
         }
-        if ballot(new) < ballot(old) {
+        // An acceptor without a vote has `None`, which is below every ballot.
+        let vote_of = |pledge: &Pledge<V>| pledge.accepted.as_ref().map(|proposal| proposal.ballot);
+        if vote_of(new) < vote_of(old) {
             let sentence = format!("{node} had accepted {:?}, and now only {:?}", old.accepted, new.accepted);
             return Err(BrokenInvariant::new("acceptances kept", sentence));
         }

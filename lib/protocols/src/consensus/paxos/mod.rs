@@ -224,7 +224,14 @@ impl<V: Value> Paxos<V> {
     }
 
     fn receive(&mut self, from: NodeId, message: Message<V>, fx: &mut Fx<V>) {
-        if !self.is_valid(from, &message) || !self.is_credible(&message) {
+        if !self.is_valid(from, &message) {
+            fx.note("paxos.nonsense", 1);
+            return;
+        }
+        if let Some(bound) = self.exceeded_bound(&message) {
+            // This node raises its own next ballot to the bound. So if the others have accepted an
+            // invalid ballot that this node has missed, it catches up after some requests.
+            self.proposer.seen = bound;
             fx.note("paxos.nonsense", 1);
             return;
         }
@@ -264,22 +271,18 @@ impl<V: Value> Paxos<V> {
         }
     }
 
-    /// Whether the message's ballot is low enough to be valid (`credible_max`). If it is not, this
-    /// node raises its own next ballot to the bound. So if the others have accepted an invalid
-    /// ballot that this node has missed, it catches up with them after some requests.
-    fn is_credible(&mut self, message: &Message<V>) -> bool {
+    /// A ballot of the highest round that can be valid (`credible_max`), if the message names a
+    /// still higher round. `None` if it does not.
+    fn exceeded_bound(&self, message: &Message<V>) -> Option<Ballot> {
         let named = match message {
             Message::Prepare { ballot } => *ballot,
             Message::Accept(proposal) | Message::Accepted(proposal) => proposal.ballot,
             Message::Rejected { promised, .. } => *promised,
-            Message::Promise { .. } | Message::Chosen(_) | Message::Inquire => return true,
+            Message::Promise { .. } | Message::Chosen(_) | Message::Inquire => return None,
         };
         let seen = self.proposer.seen.max(self.acceptor.pledge.promised);
         let most = credible_max(seen.round);
-        if named.round > most {
-            self.proposer.seen = Ballot { round: most, ..seen };
-        }
-        named.round <= most
+        (named.round > most).then_some(Ballot { round: most, ..seen })
     }
 
     /// Sends an answer once the acceptor's state is durable, or keeps it for this node's own roles.

@@ -227,7 +227,9 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         }
         self.restore(pieces);
         self.session = Session::new(self.me, fx.entropy());
-        self.log = L::open(self.me, &self.members, &writes, self.snapshot_after_bytes / 2);
+        // After a snapshot, the log may keep this much of its old entries for followers that lag.
+        let retained_bytes = self.snapshot_after_bytes / 2;
+        self.log = L::open(self.me, &self.members, &writes, retained_bytes);
         fx.arm(Timer::Repeat, REPEAT_EVERY..=REPEAT_EVERY);
         Input::Start { saved: writes }
     }
@@ -274,19 +276,19 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         inputs: &mut VecDeque<Input<L>>,
         fx: &mut Fx<'_, L, S>,
     ) {
-        let mut nest = Nest::<L> { reports: Vec::new(), jobs: Vec::new(), begins: None };
-        fx.scope(&mut nest, |fx| self.log.step(cx, input, fx));
-        for job in nest.jobs {
+        let mut scope = LogScope::<L> { reports: Vec::new(), jobs: Vec::new(), first_needed: None };
+        fx.scope(&mut scope, |fx| self.log.step(cx, input, fx));
+        for job in scope.jobs {
             if let Some(done) = self.log.work(job) {
                 inputs.push_back(Input::Done(done));
             }
         }
         // The snapshot's pieces share the disk with the log's writes, and must be kept too.
-        if let Some(begins) = nest.begins {
-            fx.forget(begins.min(self.snapshots.begins()));
+        if let Some(first_needed) = scope.first_needed {
+            fx.forget(first_needed.min(self.snapshots.begins()));
         }
 
-        for report in nest.reports {
+        for report in scope.reports {
             let applied = self.replica.applied;
             match report {
                 // The state was restored or fetched before the log got its empty snapshot.
@@ -325,12 +327,12 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
 
             // Only the next batch of its session is applied. Any other is a repetition, or has
             // overtaken an earlier batch and will be sent again.
-            let applied = self.replica.sessions.entry(session).or_default();
-            if number != *applied {
+            let next_number = self.replica.sessions.entry(session).or_default();
+            if number != *next_number {
                 fx.note("replicated.skipped", 1);
                 continue;
             }
-            *applied += 1;
+            *next_number += 1;
 
             // There are requests only at the node that took the commands.
             let mut requests = self.session.finish(session, number).into_iter();
@@ -437,14 +439,14 @@ impl<L: Consensus, S: StateMachine> Machine for Replicated<L, S> {
 
 /// The scope in which the log steps. It wraps the log's messages, timers and writes, drops its
 /// replies, and collects the other effects for `step_log`.
-struct Nest<L: Machine> {
+struct LogScope<L: Machine> {
     reports: Vec<Report>,
     jobs: Vec<L::Job>,
     /// The first write that the log still needs, if it has asked to forget older ones.
-    begins: Option<Ticket>,
+    first_needed: Option<Ticket>,
 }
 
-impl<L: Consensus, S: StateMachine> Scope<L, Replicated<L, S>> for Nest<L> {
+impl<L: Consensus, S: StateMachine> Scope<L, Replicated<L, S>> for LogScope<L> {
     fn message(&mut self, _: NodeId, message: L::Message, _: Option<Ticket>) -> Message<L::Message> {
         Message::Log(message)
     }
@@ -468,6 +470,6 @@ impl<L: Consensus, S: StateMachine> Scope<L, Replicated<L, S>> for Nest<L> {
     }
 
     fn forget(&mut self, before: Ticket, _: &mut Fx<'_, L, S>) {
-        self.begins = Some(before);
+        self.first_needed = Some(before);
     }
 }

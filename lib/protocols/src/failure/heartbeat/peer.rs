@@ -1,7 +1,8 @@
 //! The state that a process keeps for another, and the freshness of its latest heartbeat.
 //!
 //! A peer is trusted while its latest heartbeat is *fresh*, which is until the next one is overdue.
-//! `Freshness` has three ways to compute that time.
+//! `Freshness` has three ways to compute that time. A heartbeat's number says when it was sent by
+//! its sender's wall clock (`Config::sent_at`).
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -78,11 +79,15 @@ impl Peer {
 
     /// The time until which a heartbeat is fresh with `Freshness::Estimated`: the expected arrival
     /// of the next one, plus the shift δ.
+    ///
+    /// For example, heartbeats are sent at 1000 and 1100 ms by the peer's clock, and arrive at 20
+    /// and 140 ms by this process's. Their mean offset is -970 ms. The next one is sent at 1200 ms,
+    /// so it is expected at 230 ms. With a shift of 150 ms, the second one is fresh until 380 ms.
     fn estimate_fresh_until(&self, number: u64, config: &Config) -> Mono {
         let next_sent = signed(config.sent_at(number) + config.interval.as_nanos());
         let expected = next_sent + self.offsets.mean();
-        let latest = expected.saturating_add(signed(config.shift.as_nanos()));
-        Mono::from_start(duration(u128::try_from(latest).unwrap_or(0)))
+        let overdue_at = expected.saturating_add(signed(config.shift.as_nanos()));
+        Mono::from_start(duration(u128::try_from(overdue_at).unwrap_or(0)))
     }
 }
 

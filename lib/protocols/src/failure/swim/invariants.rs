@@ -36,7 +36,8 @@ impl History {
         let changed = member.table().changed_since(self.past.get(&member.id()));
         // The first table of a member comes from its configuration, and may name members that start
         // later. So it is not compared with their announcements.
-        if member.phase() != Phase::Starting || self.past.contains_key(&member.id()) {
+        let is_first_table = member.phase() == Phase::Starting && !self.past.contains_key(&member.id());
+        if !is_first_table {
             self.owners_alone(member, &changed).map_err(|sentence| (OWNERS_ALONE, sentence))?;
         }
         self.never_back(member, &changed).map_err(|sentence| (NEVER_BACK, sentence))?;
@@ -55,13 +56,13 @@ impl History {
         let incarnation = member.incarnation();
         // The metadata in its own entry is what it has announced. `Swim::metadata` may be newer,
         // and still wait for an incarnation to be reserved.
-        let table = member.table().get(node).map(|own| own.metadata.clone()).unwrap_or_default();
-        let first = self.announced.entry((node, incarnation)).or_insert_with(|| table.clone());
-        if *first == table {
+        let metadata = member.table().get(node).map(|own| own.metadata.clone()).unwrap_or_default();
+        let first = self.announced.entry((node, incarnation)).or_insert_with(|| metadata.clone());
+        if *first == metadata {
             return Ok(());
         }
         Err(format!(
-            "{node} announced {first:?} under {incarnation}, and now {table:?} under the same: it reused the incarnation after a restart"
+            "{node} announced {first:?} under {incarnation}, and now {metadata:?} under the same: it reused the incarnation after a restart"
         ))
     }
 

@@ -3,6 +3,13 @@
 //! A claim overrides an entry of the table if it is about a higher incarnation, or about the same
 //! incarnation and a later state (Alive < Suspect < Failed < Left). So a member refutes a claim by
 //! announcing itself with a higher incarnation, which it must first have reserved on disk.
+//!
+//! A *rumour* is a claim about one incarnation of one member. A member is *present* while it is
+//! alive or suspect. A suspect counts as failed after a timeout, which further accusers shorten.
+//!
+//! The reservation keeps a member from using an incarnation again after a restart. One write allows
+//! all incarnations up to `reserve.upto`, and the next is made when half of them are used. An
+//! incarnation above that waits in `reserve.wanted` until such a write is durable.
 
 use alloc::vec::Vec;
 
@@ -25,8 +32,8 @@ impl Swim {
         // An implausibly high incarnation is dropped, because a member could not refute a claim
         // about the highest possible one. For an unknown member, the own incarnation is the
         // yardstick.
-        let known = self.table.get(rumour.node).map_or(self.incarnation, |member| member.incarnation);
-        if rumour.incarnation.0 > credible_max(known.0) {
+        let yardstick = self.table.get(rumour.node).map_or(self.incarnation, |member| member.incarnation);
+        if rumour.incarnation.0 > credible_max(yardstick.0) {
             fx.note("swim nonsense", 1);
             return;
         }
@@ -116,7 +123,7 @@ impl Swim {
         if let Claim::Alive { metadata } = &rumour.claim {
             member.metadata = metadata.clone();
         }
-        let is_changed = member.metadata != known.metadata;
+        let has_new_metadata = member.metadata != known.metadata;
         let state = member.state;
         self.put(member);
 
@@ -133,12 +140,15 @@ impl Swim {
 
         match (&rumour.claim, known.state) {
             (Claim::Alive { .. }, State::Suspect) => fx.emit(Event::Refuted(node)),
-            (Claim::Suspect { by }, _) => self.suspect(node, *by, known.state != State::Suspect, cx, fx),
+            (Claim::Suspect { by }, _) => {
+                let is_news = known.state != State::Suspect;
+                self.suspect(node, *by, is_news, cx, fx);
+            }
             (Claim::Failed { .. }, State::Alive | State::Suspect) => fx.emit(Event::Failed(node)),
             (Claim::Left, State::Alive | State::Suspect | State::Failed) => fx.emit(Event::Left(node)),
             _ => {}
         }
-        if is_changed {
+        if has_new_metadata {
             fx.emit(Event::Changed(node));
         }
         self.spread(rumour, fx);

@@ -141,14 +141,15 @@ impl Swim {
 
         // No requester waits longer than a period at the worst local health.
         let longest = self.config.period * (self.config.health_max + 1);
-        let wanted = patience.unwrap_or(self.config.period).min(longest);
+        let whole_wait = patience.unwrap_or(self.config.period).min(longest);
         let wants_nack = patience.is_some();
-        // The time until the nack or, if none is wanted, until the helper gives up.
-        let first = if wants_nack { wanted * NACK_AFTER_PERCENT / 100 } else { wanted };
-        let relay =
-            IndirectPing { requester, probe, target, is_nacked: !wants_nack, after_nack: wanted - first };
+        // The time until the nack or, if none is wanted, until the helper gives up. With a patience
+        // of 500 ms, the nack goes out after 400 ms, and an ack is passed on for 100 ms more.
+        let first_wait = if wants_nack { whole_wait * NACK_AFTER_PERCENT / 100 } else { whole_wait };
+        let after_nack = whole_wait - first_wait;
+        let relay = IndirectPing { requester, probe, target, is_nacked: !wants_nack, after_nack };
         self.relays.insert(number, relay);
-        fx.arm(Timer::Nack(number), first..=first);
+        fx.arm(Timer::Nack(number), first_wait..=first_wait);
     }
 
     /// Processes an ack for this member's probe, or passes it on to the requester.
@@ -201,15 +202,16 @@ impl Swim {
     /// suspect learns of its suspicion in the same way.
     pub(super) fn rumours_for(&mut self, to: NodeId, buddy: bool) -> Vec<Rumour> {
         let mut rumours = Vec::new();
-        if let Some(member) = self.table.get(to)
-            && (member.state > State::Suspect || (buddy && member.state == State::Suspect))
-        {
+        if let Some(member) = self.table.get(to) {
             let claim = match member.state {
-                State::Failed => Claim::Failed { by: self.me },
-                State::Left => Claim::Left,
-                State::Alive | State::Suspect => Claim::Suspect { by: self.me },
+                State::Failed => Some(Claim::Failed { by: self.me }),
+                State::Left => Some(Claim::Left),
+                State::Suspect if buddy => Some(Claim::Suspect { by: self.me }),
+                State::Alive | State::Suspect => None,
             };
-            rumours.push(Rumour { node: to, incarnation: member.incarnation, claim });
+            if let Some(claim) = claim {
+                rumours.push(Rumour { node: to, incarnation: member.incarnation, claim });
+            }
         }
 
         let room = self.config.rumours_max.saturating_sub(rumours.len());

@@ -3,6 +3,11 @@
 //! Each has an [`Acceptor`], which checks tickets and has the replay cache, and a `Log`, which
 //! makes the writes for that cache. A `WriteTicket` identifies a write to the disk, and has nothing
 //! to do with the tickets of Kerberos.
+//!
+//! A client gets its first ticket from the centre's authentication service (the *AS* exchange), and
+//! with that one further tickets from the ticket-granting service (*TGS*). It shows these to
+//! application services (*AP*). With each ticket that it shows, it sends a fresh *authenticator*,
+//! which has the time. The replay cache remembers those, so that none is accepted twice.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -54,7 +59,7 @@ impl Log {
 
     /// Logs an accepted authenticator if the cache is durable. Returns the write that the answer
     /// must wait for. With another cache this is the mark of the start, which is durable already.
-    fn accepted<M: Machine<Write = Write>>(
+    fn write_accepted<M: Machine<Write = Write>>(
         &mut self,
         acceptor: &Acceptor,
         seen: Seen,
@@ -117,10 +122,11 @@ impl Kdc {
         };
         let mut accounts: BTreeMap<_, _> =
             principals.iter().map(|(name, entry)| (*name, account(*name, *entry))).collect();
-        let own = account(granting.me, Entry { key_version: granting.key_version, requires_proof: true });
+        let granting_account =
+            account(granting.me, Entry { key_version: granting.key_version, requires_proof: true });
         // Clients ask for `TICKET_GRANTING`, even if the acceptor has another name.
-        accounts.insert(granting.me, own.clone());
-        accounts.insert(TICKET_GRANTING, own);
+        accounts.insert(granting.me, granting_account.clone());
+        accounts.insert(TICKET_GRANTING, granting_account);
 
         let nested = synod_kerberos::Kdc::new(granting.me, granting.skew, accounts);
         Kdc { principals: principals.len(), nested, wire, granting, log: Log::default() }
@@ -153,6 +159,7 @@ impl Kdc {
         let body = synod_kerberos::Body::new(server, till.since_epoch(), [TYPE].into(), nonce, signed);
         let request = Request::new(credentials, body);
 
+        // `nested` gives the authenticator to `remember`, which sets `seen` or refuses a replay.
         // Only a TGS request has an authenticator, so `seen` tells the two exchanges apart.
         let mut seen = None;
         let remember = &mut |shown: &_| {
@@ -164,7 +171,7 @@ impl Kdc {
                 // An AS reply waits for no write, and ticket 0 is always durable.
                 let after = match seen {
                     None => WriteTicket(0),
-                    Some(seen) => self.log.accepted(&self.granting, seen, fx),
+                    Some(seen) => self.log.write_accepted(&self.granting, seen, fx),
                 };
                 let body = match seen {
                     None => Body::AsReply { client, ticket, part },
@@ -256,7 +263,7 @@ impl Service {
                 let client = ticket.client;
                 let session = ticket.session;
                 let time = authenticator.time;
-                let after = self.log.accepted(&self.acceptor, Seen { time, client }, fx);
+                let after = self.log.write_accepted(&self.acceptor, Seen { time, client }, fx);
                 let accepted = Event::Accepted { server: self.acceptor.me, client, time, session };
                 if self.acceptor.cache == ReplayCache::Durable {
                     self.pending.push((after, accepted));
@@ -274,8 +281,8 @@ impl Service {
 
     fn on_durable(&mut self, ticket: WriteTicket, fx: &mut Effects<'_, Self>) {
         self.log.confirm(ticket);
-        let told = self.pending.iter().take_while(|(after, _)| *after <= ticket).count();
-        for (_, event) in self.pending.drain(..told) {
+        let durable_count = self.pending.iter().take_while(|(after, _)| *after <= ticket).count();
+        for (_, event) in self.pending.drain(..durable_count) {
             fx.emit(event);
         }
     }

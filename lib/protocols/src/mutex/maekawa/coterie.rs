@@ -6,6 +6,11 @@
 //! process is in K sets, so that all have the same load. Projective planes satisfy all four with
 //! the smallest K. Garcia-Molina and Barbara ("How to Assign Votes in a Distributed System", 1985)
 //! call such a family of sets a coterie.
+//!
+//! In a plane, each process is a *point*, numbered from 0, and each request set is a *line*. All
+//! lines are shifts of one, the *difference set*. For order 2 there are seven points, and that line
+//! is {0, 1, 3}. So `n1` asks `n1`, `n2` and `n4`. A shift by one gives the set of `n2`: `n2`, `n3`
+//! and `n5`.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -194,11 +199,11 @@ impl fmt::Display for CoterieError {
         match self {
             CoterieError::Order(order) => {
                 let near: Vec<u32> = (1..=ORDER_MAX)
-                    .filter(|near| near.abs_diff(*order) < 4 && difference_set(*near).is_some())
+                    .filter(|other| other.abs_diff(*order) < 4 && difference_set(*other).is_some())
                     .collect();
-                let near =
+                let hint =
                     if near.is_empty() { String::new() } else { alloc::format!("; near it: {near:?}") };
-                write!(f, "a plane's order is 1 or a prime power up to {ORDER_MAX}, found {order}{near}")
+                write!(f, "a plane's order is 1 or a prime power up to {ORDER_MAX}, found {order}{hint}")
             }
             CoterieError::TooMany(count) => {
                 write!(f, "at most {} processes, found {count}", points(ORDER_MAX))

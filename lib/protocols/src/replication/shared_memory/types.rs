@@ -1,4 +1,10 @@
 //! Keys, values, commands, replies and messages.
+//!
+//! The nodes keep copies of registers at one of four *levels* of consistency, and the level decides
+//! which messages they use. At the linearizable and the sequential level, one node, the
+//! *sequencer*, puts operations into a total order (`Request`, `Order`). At the causal level, a
+//! writer sends an `Update` to the others. These three travel as packets on ordered channels. The
+//! eventual level needs no channels, and uses `Mail` and `Copies`.
 
 use alloc::collections::BTreeMap;
 use core::fmt;

@@ -81,28 +81,28 @@ impl<'a> Members<'a> {
         self.members.values()
     }
 
-    fn live(&self, peer: &Peer) -> bool {
+    fn is_live(&self, peer: &Peer) -> bool {
         self.members.contains_key(&peer.node)
     }
 
     /// The first live successor: Zave's `bestSucc`.
-    fn best_successor(&self, chord: &Member<'_>) -> Option<Peer> {
-        chord.table.successors.iter().find(|peer| self.live(peer)).copied()
+    fn best_successor(&self, member: &Member<'_>) -> Option<Peer> {
+        member.table.successors.iter().find(|peer| self.is_live(peer)).copied()
     }
 
     /// The owner of a key: the first member at or after it.
     pub fn owner(&self, key: Identifier) -> Option<Peer> {
-        let distance = |chord: &&Member<'_>| chord.config.ring.distance(key, chord.table.me.id);
-        self.each().min_by_key(distance).map(|chord| chord.table.me)
+        let distance = |member: &&Member<'_>| member.config.ring.distance(key, member.table.me.id);
+        self.each().min_by_key(distance).map(|member| member.table.me)
     }
 
     /// *OneLiveSuccessor* (Zave, section 5): every member has a live successor in its list.
     pub fn one_live_successor(&self) -> Result<(), RingViolation> {
-        match self.each().find(|chord| self.best_successor(chord).is_none()) {
+        match self.each().find(|member| self.best_successor(member).is_none()) {
             None => Ok(()),
-            Some(chord) => {
-                let me = chord.table.me;
-                let list = &chord.table.successors;
+            Some(member) => {
+                let me = member.table.me;
+                let list = &member.table.successors;
                 let sentence =
                     format!("expected a live successor of {me}, found that all of {} are dead", names(list));
                 Err(RingViolation::at([&me].into_iter().chain(list), sentence))
@@ -112,17 +112,19 @@ impl<'a> Members<'a> {
 
     /// The principals: members that are not skipped by any extended list (Zave, section 5).
     pub fn principals(&self) -> Vec<Peer> {
-        let all: Vec<Peer> = self.each().map(|chord| chord.table.me).collect();
-        let skipped = |peer: &Peer| self.each().any(|chord| skips(chord, peer));
+        let all: Vec<Peer> = self.each().map(|member| member.table.me).collect();
+        let skipped = |peer: &Peer| self.each().any(|member| skips(member, peer));
         all.into_iter().filter(|peer| !skipped(peer)).collect()
     }
 
     /// *SufficientPrincipals*: there are at least `successors + 1` principals, or all members are
     /// principals if there are fewer.
     pub fn sufficient_principals(&self) -> Result<(), RingViolation> {
-        let Some(kept) = self.each().map(|chord| chord.config.successors).max() else { return Ok(()) };
+        let Some(list_length) = self.each().map(|member| member.config.successors).max() else {
+            return Ok(());
+        };
         let principals = self.principals();
-        let least = (kept + 1).min(self.len());
+        let least = (list_length + 1).min(self.len());
         if principals.len() >= least {
             return Ok(());
         }
@@ -134,15 +136,15 @@ impl<'a> Members<'a> {
     /// *NoDuplicates* and *OrderedSuccessorLists*: an extended list goes round the ring at most
     /// once and has no node twice.
     pub fn ordered_lists(&self) -> Result<(), RingViolation> {
-        for chord in self.each() {
-            let ring = chord.config.ring;
-            let list = extended(chord);
+        for member in self.each() {
+            let ring = member.config.ring;
+            let list = extended_list(member);
             // A member that is alone is its own successor.
-            let alone = list.len() == 2 && list[0] == list[1];
-            let places: Vec<u64> =
-                list.iter().map(|peer| ring.distance(chord.table.me.id, peer.id)).collect();
-            if !alone && !places.is_sorted_by(|place, next| place < next) {
-                let me = chord.table.me;
+            let is_alone = list.len() == 2 && list[0] == list[1];
+            let distances: Vec<u64> =
+                list.iter().map(|peer| ring.distance(member.table.me.id, peer.id)).collect();
+            if !is_alone && !distances.is_sorted_by(|distance, next| distance < next) {
+                let me = member.table.me;
                 let found = names(&list[1..]);
                 let sentence = format!("expected the list of {me} in the order of the ring, found {found}");
                 return Err(RingViolation::at(&list, sentence));
@@ -156,12 +158,12 @@ impl<'a> Members<'a> {
     /// ordered by identifiers and goes round once.
     pub fn one_ordered_ring(&self) -> Result<(), RingViolation> {
         let mut rings: BTreeSet<Vec<Peer>> = BTreeSet::new();
-        for chord in self.each() {
-            rings.insert(self.ring_from(chord)?);
+        for member in self.each() {
+            rings.insert(self.ring_from(member)?);
         }
         if rings.len() > 1 {
-            let told: Vec<String> = rings.iter().map(|ring| names(ring)).collect();
-            let sentence = format!("expected one ring, found {}: {}", told.len(), told.join(" and "));
+            let texts: Vec<String> = rings.iter().map(|ring| names(ring)).collect();
+            let sentence = format!("expected one ring, found {}: {}", texts.len(), texts.join(" and "));
             return Err(RingViolation::at(rings.iter().flatten(), sentence));
         }
 
@@ -175,21 +177,22 @@ impl<'a> Members<'a> {
     }
 
     /// The cycle that a walk from this node reaches, beginning at its smallest identifier.
-    fn ring_from(&self, chord: &Member<'_>) -> Result<Vec<Peer>, RingViolation> {
-        let mut walk: Vec<Peer> = Vec::from([chord.table.me]);
+    fn ring_from(&self, member: &Member<'_>) -> Result<Vec<Peer>, RingViolation> {
+        let mut walk: Vec<Peer> = Vec::from([member.table.me]);
         loop {
             let last = walk[walk.len() - 1];
-            let at = self.members.get(&last.node).and_then(|chord| self.best_successor(chord));
-            let Some(next) = at else {
-                let me = chord.table.me;
+            let successor = self.members.get(&last.node).and_then(|reached| self.best_successor(reached));
+            let Some(next) = successor else {
+                let me = member.table.me;
                 let sentence =
                     format!("expected a way round the ring from {me}, found that it ends at {last}");
                 return Err(RingViolation::at(&walk, sentence));
             };
             if let Some(begin) = walk.iter().position(|peer| *peer == next) {
                 let mut cycle = walk.split_off(begin);
-                let least = (0..cycle.len()).min_by_key(|index| cycle[*index]).unwrap_or(0);
-                cycle.rotate_left(least);
+                // Peers are ordered by their identifiers.
+                let smallest = (0..cycle.len()).min_by_key(|index| cycle[*index]).unwrap_or(0);
+                cycle.rotate_left(smallest);
                 return Ok(cycle);
             }
             walk.push(next);
@@ -199,18 +202,18 @@ impl<'a> Members<'a> {
     /// The *ideal* ring, which stabilization reaches when joins and failures pause: each member
     /// knows its exact predecessor and exactly its next successors.
     pub fn ideal(&self) -> Result<(), RingViolation> {
-        let mut all: Vec<Peer> = self.each().map(|chord| chord.table.me).collect();
+        let mut all: Vec<Peer> = self.each().map(|member| member.table.me).collect();
         all.sort();
         for (index, me) in all.iter().enumerate() {
-            let chord = self.members[&me.node];
+            let member = self.members[&me.node];
             let others = (1..all.len()).map(|step| all[(index + step) % all.len()]);
-            let mut expected: Vec<Peer> = others.take(chord.config.successors).collect();
+            let mut expected: Vec<Peer> = others.take(member.config.successors).collect();
             if expected.is_empty() {
                 expected.push(*me);
             }
-            if chord.table.successors != expected {
+            if member.table.successors != expected {
                 let expected = names(&expected);
-                let found = names(&chord.table.successors);
+                let found = names(&member.table.successors);
                 return Err(RingViolation::at(
                     [me],
                     format!("expected {me} to be followed by {expected}, found {found}"),
@@ -218,8 +221,8 @@ impl<'a> Members<'a> {
             }
 
             let before = all[(index + all.len() - 1) % all.len()];
-            if chord.table.predecessor != Some(before) {
-                let found = chord.table.predecessor.map_or(String::from("nobody"), |peer| format!("{peer}"));
+            if member.table.predecessor != Some(before) {
+                let found = member.table.predecessor.map_or(String::from("nobody"), |peer| format!("{peer}"));
                 return Err(RingViolation::at([me], format!("expected {before} before {me}, found {found}")));
             }
         }
@@ -229,11 +232,11 @@ impl<'a> Members<'a> {
     /// No key is served by two nodes. Holds while no node crashes.
     pub fn one_owner(&self) -> Result<(), RingViolation> {
         // Each range ends at its owner. So two ranges overlap if one contains the other's owner.
-        let owners = || self.each().filter(|chord| chord.owned_after.is_some());
-        for chord in self.each() {
-            let Some(after) = chord.owned_after else { continue };
-            let ring = chord.config.ring;
-            let me = chord.table.me;
+        let owners = || self.each().filter(|member| member.owned_after.is_some());
+        for member in self.each() {
+            let Some(after) = member.owned_after else { continue };
+            let ring = member.config.ring;
+            let me = member.table.me;
             let is_inside = |other: &Peer| *other != me && ring.between(after, other.id, me.id);
             if let Some(other) = owners().map(|other| other.table.me).find(is_inside) {
                 let key = other.id;
@@ -249,11 +252,11 @@ impl<'a> Members<'a> {
     /// Every key has an owner, because each member serves all keys after its predecessor. Holds
     /// when the ring is stable.
     pub fn every_key_owned(&self) -> Result<(), RingViolation> {
-        for chord in self.each() {
-            let expected = chord.table.predecessor.map(|peer| peer.id);
-            if chord.owned_after != expected {
-                let me = chord.table.me;
-                let found = chord.owned_after.map(|id| id.0);
+        for member in self.each() {
+            let expected = member.table.predecessor.map(|peer| peer.id);
+            if member.owned_after != expected {
+                let me = member.table.me;
+                let found = member.owned_after.map(|id| id.0);
                 let expected = expected.map(|id| id.0);
                 let sentence = format!("expected {me} to serve all after {expected:?}, found {found:?}");
                 return Err(RingViolation::at([&me], sentence));
@@ -264,13 +267,15 @@ impl<'a> Members<'a> {
 }
 
 /// Whether a peer lies between two neighbours in the extended list of a member.
-fn skips(chord: &Member<'_>, peer: &Peer) -> bool {
-    let ring = chord.config.ring;
-    extended(chord).array_windows().any(|[from, to]| from != to && ring.between(from.id, peer.id, to.id))
+fn skips(member: &Member<'_>, peer: &Peer) -> bool {
+    let ring = member.config.ring;
+    extended_list(member)
+        .array_windows()
+        .any(|[from, to]| from != to && ring.between(from.id, peer.id, to.id))
 }
 
-fn extended(chord: &Member<'_>) -> Vec<Peer> {
-    core::iter::once(chord.table.me).chain(chord.table.successors.iter().copied()).collect()
+fn extended_list(member: &Member<'_>) -> Vec<Peer> {
+    core::iter::once(member.table.me).chain(member.table.successors.iter().copied()).collect()
 }
 
 fn names(peers: &[Peer]) -> String {

@@ -4,7 +4,12 @@
 //! A call is *open* until it is answered or given up. It is then *closed*, although an
 //! exactly-once call counts as closed only when the record of its end is durable. Each request
 //! tells the server which calls are closed, so that the server can drop their results. An
-//! *activity* is one incarnation of the client.
+//! *activity* is one incarnation of the client. The exactly-once calls of earlier activities stay
+//! open after a restart, under their old ids.
+//!
+//! The client finds its server through the *binder*, a node at which servers register. It sends an
+//! *import*, and the answer has a *binding*: the server and its incarnation. Calls wait for the
+//! first binding. The client imports again when a call gets no answers.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -170,8 +175,8 @@ impl Client {
 
     /// Sends a call, for the first time or again.
     fn transmit(&mut self, call: CallId, fx: &mut Effects<'_, Self>) {
-        let closed = self.first_not_closed(call.activity);
-        let oldest = self.oldest_open();
+        let closed = self.first_unclosed_sequence(call.activity);
+        let oldest = self.oldest_unclosed_incarnation();
         let Some(binding) = self.binding else { return };
         let Some(open) = self.open.get_mut(&call) else { return };
         open.attempts += 1;
@@ -179,8 +184,8 @@ impl Client {
             fx.note("rpc.retransmitted", 1);
         }
 
-        let bound = *open.bound.get_or_insert(binding);
-        let to = if open.semantics == Semantics::AtMostOnce { bound } else { binding };
+        let first_binding = *open.bound.get_or_insert(binding);
+        let to = if open.semantics == Semantics::AtMostOnce { first_binding } else { binding };
         let request = Request {
             call,
             semantics: open.semantics,
@@ -205,17 +210,19 @@ impl Client {
     }
 
     /// The lowest number of a call in this activity that is not yet closed.
-    fn first_not_closed(&self, activity: Activity) -> u64 {
-        let open =
-            self.open.keys().chain(self.unsynced_answers.values()).filter(|call| call.activity == activity);
-        open.map(|call| call.sequence).min().unwrap_or(self.next_sequence)
+    fn first_unclosed_sequence(&self, activity: Activity) -> u64 {
+        let calls = self.unclosed_calls().filter(|call| call.activity == activity);
+        calls.map(|call| call.sequence).min().unwrap_or(self.next_sequence)
     }
 
     /// The oldest incarnation with a call that is not closed.
-    fn oldest_open(&self) -> Incarnation {
-        let open =
-            self.open.keys().chain(self.unsynced_answers.values()).map(|call| call.activity.incarnation);
-        open.min().unwrap_or(self.incarnation)
+    fn oldest_unclosed_incarnation(&self) -> Incarnation {
+        self.unclosed_calls().map(|call| call.activity.incarnation).min().unwrap_or(self.incarnation)
+    }
+
+    /// The open calls, and the exactly-once calls whose end is not durable yet.
+    fn unclosed_calls(&self) -> impl Iterator<Item = &CallId> {
+        self.open.keys().chain(self.unsynced_answers.values())
     }
 
     fn on_retry_timer(&mut self, call: CallId, fx: &mut Effects<'_, Self>) {
@@ -300,8 +307,8 @@ impl Client {
             return;
         }
         self.writes = 0;
-        let durable = self.open.iter().filter(|(_, open)| open.semantics == Semantics::ExactlyOnce);
-        let calls = durable
+        let exactly_once = self.open.iter().filter(|(_, open)| open.semantics == Semantics::ExactlyOnce);
+        let calls = exactly_once
             .map(|(call, open)| Recorded {
                 call: *call,
                 procedure: open.procedure,

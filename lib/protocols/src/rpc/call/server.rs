@@ -3,6 +3,10 @@
 //! At-most-once and exactly-once calls each have a duplicate table, from which repetitions are
 //! answered. Only exactly-once calls are logged, and a start executes them again to restore the
 //! service's state and their table. An *activity* is one incarnation of a client.
+//!
+//! Each start of a client or a server begins a new *incarnation*. The calls of a client's earlier
+//! incarnations are *orphans*. A request also declares earlier calls *closed*: the server may drop
+//! their results, and ignores their repetitions.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -28,6 +32,9 @@ pub const ACTIVITIES_MAX: usize = 4_096;
 
 /// Number of recorded calls after which the log is replaced by the state.
 pub const EXECUTED_WRITES_MAX: u64 = 1_024;
+
+/// The ticket of a result that waits for no write. It holds nothing back.
+const NO_WRITE: Ticket = Ticket(0);
 
 /// The procedures of a server. They must be deterministic, because recorded calls are executed
 /// again after a restart.
@@ -175,7 +182,7 @@ impl<S: Service> Server<S> {
                     let arguments = unmarshal(&request.arguments).unwrap_or_default();
                     let results = self.service.call(request.procedure, &arguments).unwrap_or_default();
                     self.durable.close(request.call.activity, request.closed, request.oldest);
-                    self.durable.remember(request.call, marshaled(&results), Ticket(0));
+                    self.durable.remember(request.call, marshaled(&results), NO_WRITE);
                 }
                 _ => {}
             }
@@ -199,15 +206,10 @@ impl<S: Service> Server<S> {
         }
     }
 
+    /// Serves a request, unless it is invalid, early, stale or an orphan's.
     fn on_request(&mut self, from: NodeId, request: Request, fx: &mut Effects<'_, Self>) {
         let Request { call, semantics, .. } = request;
-        // A request cannot declare its own call closed. An absurdly high incarnation is invalid
-        // too: all true incarnations of the client would count as orphans after it.
-        let newest = self.newest.get(&from).copied().unwrap_or_default();
-        let is_sensible = request.closed <= call.sequence
-            && request.oldest <= call.activity.incarnation
-            && call.activity.incarnation.0 <= credible_max(newest.0);
-        if call.activity.client != from || !is_sensible {
+        if !self.is_sensible(from, &request) {
             fx.note("rpc.nonsense", 1);
             return;
         }
@@ -223,14 +225,32 @@ impl<S: Service> Server<S> {
             return;
         }
 
-        self.check_incarnation(call.activity, fx);
+        self.note_incarnation(call.activity, fx);
         let is_orphan = self.newest.get(&from).is_some_and(|newest| call.activity.incarnation < *newest);
         if is_orphan && self.config.orphans == Orphans::Reincarnation && semantics != Semantics::ExactlyOnce {
             refuse(Refusal::Orphan, fx);
             return;
         }
 
-        let full = self.running.len() >= RUNNING_MAX
+        self.serve(from, request, fx);
+    }
+
+    /// Whether a request is the sender's own, and possible. It cannot declare its own call closed.
+    /// An absurdly high incarnation is invalid too: all true incarnations of the client would count
+    /// as orphans after it.
+    fn is_sensible(&self, from: NodeId, request: &Request) -> bool {
+        let call = request.call;
+        let newest = self.newest.get(&from).copied().unwrap_or_default();
+        call.activity.client == from
+            && request.closed <= call.sequence
+            && request.oldest <= call.activity.incarnation
+            && call.activity.incarnation.0 <= credible_max(newest.0)
+    }
+
+    /// Answers a repetition from its table, or begins a new call if there is room.
+    fn serve(&mut self, from: NodeId, request: Request, fx: &mut Effects<'_, Self>) {
+        let Request { call, semantics, .. } = request;
+        let is_full = self.running.len() >= RUNNING_MAX
             || self.volatile.activities() + self.durable.activities() >= ACTIVITIES_MAX;
         match self.look_up(&request, fx) {
             Known::Executed(kept) => {
@@ -242,7 +262,7 @@ impl<S: Service> Server<S> {
             Known::Nothing if recognizes_repetitions(semantics) && self.is_running(call) => {
                 fx.send(from, Message::Working { call });
             }
-            Known::Nothing if full => refuse(Refusal::Busy, fx),
+            Known::Nothing if is_full => fx.send(from, Message::Refused { call, refusal: Refusal::Busy }),
             Known::Nothing => self.begin(request, fx),
         }
     }
@@ -270,8 +290,8 @@ impl<S: Service> Server<S> {
         known
     }
 
-    /// Checks whether the client has a new incarnation, and then ends the orphans of earlier ones.
-    fn check_incarnation(&mut self, activity: Activity, fx: &mut Effects<'_, Self>) {
+    /// Records a client's incarnation. If it is a new one, this ends the orphans of earlier ones.
+    fn note_incarnation(&mut self, activity: Activity, fx: &mut Effects<'_, Self>) {
         let newest = self.newest.entry(activity.client).or_insert(activity.incarnation);
         if *newest >= activity.incarnation {
             return;
@@ -326,8 +346,8 @@ impl<S: Service> Server<S> {
         let results = marshaled(&results);
         fx.note("rpc.server_stub.marshal_bytes", results.len() as u64);
 
-        // The write that the response waits for. Ticket 0 holds nothing back.
-        let mut ticket = Ticket(0);
+        // The write that the response waits for.
+        let mut ticket = NO_WRITE;
         match semantics {
             Semantics::Maybe | Semantics::AtLeastOnce => {}
             Semantics::AtMostOnce => self.volatile.remember(call, results.clone(), ticket),

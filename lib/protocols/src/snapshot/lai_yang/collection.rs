@@ -59,6 +59,7 @@ impl<S: Clone, T: Clone> Collection<S, T> {
     /// The number of the next snapshot, if every process has reported for it.
     fn next_number(&self, members: &BTreeSet<NodeId>) -> Option<u64> {
         let wanted = self.complete + 1;
+        // The last snapshot that each process's oldest report covers.
         let mut lasts = BTreeSet::new();
         for member in members {
             let (last, report) = self.reports.get(member)?.first_key_value()?;
@@ -69,7 +70,7 @@ impl<S: Clone, T: Clone> Collection<S, T> {
             lasts.insert(*last);
         }
         // If all have recorded the same state for several snapshots, only the last of them is
-        // completed, and stands for the others.
+        // completed, and stands for the others. With reports for 1 to 3 and for 1 to 2, that is 2.
         lasts.first().copied()
     }
 

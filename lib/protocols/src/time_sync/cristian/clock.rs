@@ -3,6 +3,11 @@
 //! A correction is amortized: the clock runs a little fast or slow until it is made, so that it
 //! never goes back and never leaves out a moment. The hardware clock is the wall clock at the start
 //! of the process plus the monotonic time since.
+//!
+//! The clock shows the hardware time, plus the whole `correction`, minus the part of it that is
+//! still *pending*. For example, a clock that is 10 ms behind is adjusted: its `correction` grows
+//! by 10 ms at once, and these 10 ms are pending, so the reading does not jump. At one second in
+//! 200, 5 ms are pending a second later, and none after two seconds.
 
 use core::time::Duration;
 

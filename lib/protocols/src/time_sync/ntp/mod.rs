@@ -166,6 +166,7 @@ pub struct Ntp {
     clock: SoftwareClock,
     discipline: Discipline,
     system: System,
+    /// The clocks at the last step.
     seen: LastStep,
     /// The frequency correction on disk, in parts per billion.
     saved: Option<i32>,
@@ -340,7 +341,7 @@ impl Ntp {
         self.discipline = Discipline::new(!saved.is_empty(), wall, &self.config);
 
         // The first request to each server goes out at a random time within one interval of a
-        // burst.
+        // burst: two seconds, or the shortest poll interval if that is less.
         let spread = Duration::from_secs_f64(power_of_two(self.config.min_poll.min(1)));
         for server in self.associations.keys() {
             fx.arm(Timer::Poll(*server), Duration::ZERO..=spread);
@@ -384,8 +385,9 @@ impl Ntp {
         let is_in_burst = association.is_in_burst();
         fx.send(server, question);
 
-        let shortest = self.config.min_poll.min(1);
-        let exponent = if is_in_burst { shortest } else { self.discipline.poll() };
+        // An interval is 2 to the power of its exponent, in seconds.
+        let burst_exponent = self.config.min_poll.min(1);
+        let exponent = if is_in_burst { burst_exponent } else { self.discipline.poll() };
         let interval = Duration::from_secs_f64(power_of_two(exponent));
         fx.arm(Timer::Poll(server), interval * 15 / 16..=interval * 17 / 16);
         // The server has become unreachable, which may change the majority.
@@ -415,9 +417,9 @@ impl Ntp {
             return;
         };
         match association.on_answer(packet, hardware, oscillator, &self.config, poll) {
-            Ok(is_new) => {
+            Ok(has_new_sample) => {
                 fx.note("ntp samples", 1);
-                self.select(hardware, is_new, fx);
+                self.select(hardware, has_new_sample, fx);
             }
             Err(Refused::Duplicate | Refused::Bogus) => fx.note("ntp answers refused", 1),
             Err(Refused::Unsynchronized | Refused::Nonsense) => {
@@ -427,45 +429,48 @@ impl Ntp {
         }
     }
 
-    /// Selects the servers to use. It adjusts the clock if `is_new` says that a server has a new
-    /// best sample, and the followed server has one since the last update. A node with its own
-    /// clock also does so whenever it changes its server.
-    fn select(&mut self, hardware: Timestamp, is_new: bool, fx: &mut Fx) {
+    /// Selects the servers to use, in stages. The *candidates* are the servers that could be
+    /// followed, the *truechimers* those among them that agree with a majority, and the *survivors*
+    /// those that are left after clustering. The node follows one of the survivors.
+    ///
+    /// It adjusts the clock if `has_new_sample` says that a server has a new best sample, and the
+    /// followed server has one since the last update. A node with its own clock also does so
+    /// whenever it changes its server.
+    fn select(&mut self, hardware: Timestamp, has_new_sample: bool, fx: &mut Fx) {
         let is_first = self.system.stratum >= STRATUM_MAX;
         if is_first && self.waits_for_bursts() {
             return;
         }
 
-        let (survivors, correct) = self.survivors(hardware);
-        let best = survivors.first().copied();
-        // The node keeps its server as long as that is a survivor, and the best survivor has no
-        // lower stratum.
-        let kept = survivors
-            .iter()
-            .find(|survivor| Some(survivor.node) == self.system.follows)
-            .filter(|kept| best.is_some_and(|best| kept.stratum <= best.stratum));
-        let Some(followed) = kept.copied().or(best) else {
-            if self.system.has_majority {
-                self.system.has_majority = false;
-                fx.emit(Event::Holdover);
-            }
+        let (survivors, true_time) = self.survivors(hardware);
+        let Some(best) = survivors.first().copied() else {
+            self.set_majority(false, fx);
             return;
         };
-        let is_kept = kept.is_some();
+        // The node keeps its server as long as that is a survivor, and the best survivor has no
+        // lower stratum.
+        let present = survivors.iter().copied().find(|survivor| Some(survivor.node) == self.system.follows);
+        let kept = present.filter(|present| present.stratum <= best.stratum);
+        let followed = kept.unwrap_or(best);
 
-        // Use each sample once, and none while the followed server has no new one.
-        let is_newer = self
-            .associations
-            .get(&followed.node)
-            .and_then(Association::filtered)
-            .is_some_and(|filtered| filtered.at > self.system.updated);
         let follows_at_once = self.has_own_clock && self.system.follows != Some(followed.node);
-        if (is_new && is_newer) || follows_at_once {
-            self.adjust_clock(&survivors, &followed, correct, hardware, fx);
+        if (has_new_sample && self.has_unused_sample(followed.node)) || follows_at_once {
+            self.adjust_clock(&survivors, &followed, true_time, hardware, fx);
         }
 
         // If the node has dropped its server, it is without one until an update from the successor.
-        let has_majority = is_kept || self.system.follows == Some(followed.node);
+        let has_server = kept.is_some() || self.system.follows == Some(followed.node);
+        self.set_majority(has_server, fx);
+    }
+
+    /// Whether the best sample of a server is newer than the last update. Each is used only once.
+    fn has_unused_sample(&self, server: NodeId) -> bool {
+        let filtered = self.associations.get(&server).and_then(Association::filtered);
+        filtered.is_some_and(|filtered| filtered.at > self.system.updated)
+    }
+
+    /// Notes whether the node has a majority, and reports if it has just lost it.
+    fn set_majority(&mut self, has_majority: bool, fx: &mut Fx) {
         if self.system.has_majority && !has_majority {
             fx.emit(Event::Holdover);
         }
@@ -473,7 +478,7 @@ impl Ntp {
     }
 
     /// Whether servers that answer are still in their initial bursts. With its own clock, a node
-    /// waits only while these are at least half of the voters.
+    /// waits only while these are at least half of the `voters`.
     fn waits_for_bursts(&self) -> bool {
         let servers = self.associations.values();
         let bursts = servers.filter(|server| server.is_reachable() && server.is_in_burst()).count();
@@ -510,12 +515,11 @@ impl Ntp {
         if self.config.flaws.trust_anybody {
             let nearest = candidates.into_iter().min_by(|one, other| one.distance.total_cmp(&other.distance));
             let nearest: Vec<Candidate> = nearest.into_iter().collect();
-            let correct = Bounds::of_true_time(&nearest);
-            return (nearest, correct);
+            let true_time = Bounds::of_true_time(&nearest);
+            return (nearest, true_time);
         }
 
         let select = if self.has_own_clock { overlapping } else { truechimers };
-        // The *truechimers* are the candidates that agree with a majority.
         let mut chimers = select(&candidates, self.config.distance_max.as_secs_f64());
         // The first server with enough samples would be a majority by itself.
         if self.is_waiting_for_step() && 2 * chimers.len() <= self.voters() {
@@ -525,12 +529,12 @@ impl Ntp {
     }
 
     /// Gives the combined offset to the discipline, and follows `followed` unless it is ignored.
-    /// `correct` is the range of the true time relative to the clock.
+    /// `true_time` is the range of the true time relative to the clock.
     fn adjust_clock(
         &mut self,
         survivors: &[Candidate],
         followed: &Candidate,
-        correct: Bounds,
+        true_time: Bounds,
         hardware: Timestamp,
         fx: &mut Fx,
     ) {
@@ -539,7 +543,7 @@ impl Ntp {
         let mut config = self.config.clone();
         let error = self.error(hardware);
         // The range that the servers support lies wholly outside the error that this node states.
-        let is_contradicted = self.has_own_clock && (correct.least > error || correct.most < -error);
+        let is_contradicted = self.has_own_clock && (true_time.least > error || true_time.most < -error);
         // These thresholds make the discipline step by any offset.
         if self.is_waiting_for_step() {
             config.step_threshold = Duration::ZERO;
@@ -573,7 +577,7 @@ impl Ntp {
             follows: Some(followed.node),
             stratum: followed.stratum.saturating_add(1).min(STRATUM_MAX),
             root_delay: filtered.root_delay + filtered.delay,
-            ahead: Bounds { least: before + correct.least, most: before + correct.most },
+            ahead: Bounds { least: before + true_time.least, most: before + true_time.most },
             updated: hardware,
             has_majority: true,
         };

@@ -6,6 +6,10 @@
 //! considered correct if it is a majority: the *truechimers*. The others are *falsetickers*.
 //! Clustering removes the servers that differ most from the others, as long as that reduces the
 //! error, and the offsets of the rest, the *survivors*, are averaged.
+//!
+//! The RFC's steps are `intersection`, `truechimers`, `cluster` and `combine`. `correctness` and
+//! `overlapping` are a more tolerant alternative to the first two. `marzullo` is the earlier
+//! algorithm, which ignores the midpoints of the intervals; the other functions do not use it.
 
 use alloc::vec::Vec;
 

@@ -80,14 +80,15 @@ pub fn inspect(table: &mut Vec<u8>, checksum: u128, list: Option<&BlockChecksums
         }
         None => unlisted_blocks(table),
     };
+    // The search for the blocks has corrected their flipped bits, so the table may be sound now.
     if let Some(list) = BlockChecksums::of_bytes(table, checksum) {
         return Inspection::Sound(list);
     }
 
     // A bit may also be flipped behind the last sound block of entries, filter or index. The
     // checksum of the whole file can find that one.
-    let is_before_end = |place: &&Range<usize>| block_type(table, place) != Some(BlockType::Meta);
-    let end = remnant.blocks.iter().rfind(is_before_end).map_or(0, |last| last.end);
+    let is_not_metadata = |place: &&Range<usize>| block_type(table, place) != Some(BlockType::Meta);
+    let end = remnant.blocks.iter().rfind(is_not_metadata).map_or(0, |last| last.end);
     correct_end(table, end, checksum);
     match BlockChecksums::of_bytes(table, checksum) {
         Some(list) => Inspection::Sound(list),
@@ -249,26 +250,8 @@ fn drop_unindexed(table: &[u8], blocks: &mut Vec<Range<usize>>) {
 /// `blocks` or behind them, and all of it is zeros, a cut-off end, or within the payload of a
 /// filter or an index.
 fn is_explained(table: &[u8], blocks: &[Range<usize>]) -> bool {
-    let has_zeros = |bytes: &[u8]| bytes.split(|byte| *byte != 0).any(|zeros| zeros.len() >= ZEROS_MIN);
-    let mut holes = Vec::new();
-    let mut end = 0;
-    for place in blocks {
-        // A shorter gap is no hole: the byte with the table's version is between two blocks.
-        if place.start >= end + HEADER_BYTES {
-            holes.push(&table[end..place.start]);
-        }
-        end = place.end;
-    }
-
-    // Whether a hole is exactly one block without entries, whose header is sound.
-    let is_derived = |hole: &[u8]| {
-        // The byte with the table's version follows the last filter.
-        header_of(hole).is_some_and(|header| {
-            let length = HEADER_BYTES + header.data_length as usize;
-            header.block_type != BlockType::Data && [length, length + 1].contains(&hole.len())
-        })
-    };
-    if !holes.iter().all(|hole| has_zeros(hole) || is_derived(hole)) {
+    let holes = holes_between(table, blocks);
+    if !holes.iter().all(|hole| has_zeros(hole) || is_filter_or_index(hole)) {
         return false;
     }
 
@@ -280,7 +263,35 @@ fn is_explained(table: &[u8], blocks: &[Range<usize>]) -> bool {
     // sound block must.
     let ends_with_metadata =
         blocks.last().is_some_and(|last| block_type(table, last) == Some(BlockType::Meta));
+    let end = blocks.last().map_or(0, |last| last.end);
     if ends_with_metadata { !holes.is_empty() } else { has_zeros(&table[end..]) }
+}
+
+/// The *holes* of a table: the stretches before and between its sound `blocks`.
+fn holes_between<'t>(table: &'t [u8], blocks: &[Range<usize>]) -> Vec<&'t [u8]> {
+    let mut holes = Vec::new();
+    let mut end = 0;
+    for place in blocks {
+        // A shorter gap is no hole: the byte with the table's version is between two blocks.
+        if place.start >= end + HEADER_BYTES {
+            holes.push(&table[end..place.start]);
+        }
+        end = place.end;
+    }
+    holes
+}
+
+/// Whether there are so many zeros in a row that the disk has lost a sector.
+fn has_zeros(bytes: &[u8]) -> bool {
+    bytes.split(|byte| *byte != 0).any(|zeros| zeros.len() >= ZEROS_MIN)
+}
+
+/// Whether a hole is exactly one block that is no data block, and whose header is sound.
+fn is_filter_or_index(hole: &[u8]) -> bool {
+    let Some(header) = header_of(hole) else { return false };
+    let length = HEADER_BYTES + header.data_length as usize;
+    // The byte with the table's version follows the last filter.
+    header.block_type != BlockType::Data && [length, length + 1].contains(&hole.len())
 }
 
 /// The number under `name` in the table's metadata, if that is the last of the sound `blocks`.

@@ -13,7 +13,11 @@
 //!    are flushed again, which writes their tails to a new file.
 //! 3. A second scan finds the victims empty, and removes them.
 //!
-//! A conversion is the second phase for the large values that are still in the tables.
+//! One run through these phases is a *pass*. If the disk has no room to move all victims, a round
+//! makes further passes, each with the room that the one before has freed.
+//!
+//! A conversion is the second phase for the large values that are still in the tables. It comes
+//! before the first scan of its round.
 //!
 //! # Why it is safe
 //! The steps run on the flusher's thread, between flushes. So a step reads the newest tables, and
@@ -62,32 +66,30 @@ const RESERVE_MEMTABLES: u64 = 8;
 const RESERVE_MEMTABLES_MIN: u64 = 2;
 /// The reserve of a conversion, in memtables. It frees nothing until the tables are merged.
 const CONVERSION_RESERVE_MEMTABLES: u64 = 32;
-/// On a disk without room for all moves, a round repeats its phases up to this many times. Each
-/// such *pass* makes room for the next.
+/// The most passes that a round makes after its first one.
 const PASSES_MAX: u32 = 16;
 
 /// The collector of a generation.
 pub struct Collector {
     /// The size of a full memtable.
-    layer_bytes: u64,
+    memtable_bytes: u64,
     phase: Phase,
     victims: BTreeSet<u64>,
     /// Whether this round frees all dead space.
     is_thorough: bool,
     /// The number of small files that the last round has left.
     small_files: usize,
-    /// The number of passes of this round that were *cramped*: they had no room for all their
-    /// victims.
-    cramped_passes: u32,
-    /// Whether the present pass is cramped and frees some space, so that another one is to follow.
-    is_cramped: bool,
+    /// The number of passes that this round has begun after its first one.
+    further_passes: u32,
+    /// Whether the present pass lacks the room for all its victims, and frees some space.
+    needs_another_pass: bool,
     /// When a scan last made a step, or [`Collector::review`] last called for one.
     scanned_at: Instant,
     /// How long the scans of its round have taken.
     scanning_time: Duration,
     /// The number of written batches at the last review that has called for a scan. While it is the
     /// same, the store has not changed.
-    reviewed: Option<u64>,
+    batches_at_review: Option<u64>,
     /// Whether a review has called for a round that has not begun yet.
     is_overdue: bool,
 }
@@ -96,12 +98,11 @@ enum Phase {
     Idle,
     /// The large values that are still in the tables are moved to value files.
     Convert(Cursor),
-    /// `released_bytes` is the ledger's estimate at the beginning of the scan. `is_last` marks the
-    /// second scan of a pass, which chooses no victims.
+    /// `released_bytes` is the ledger's estimate at the beginning of the scan.
     Scan {
         scan: LivenessScan,
         released_bytes: u64,
-        is_last: bool,
+        kind: ScanKind,
     },
     /// The entries that point into victims are flushed again.
     Move(Cursor),
@@ -109,19 +110,28 @@ enum Phase {
     Remove,
 }
 
+/// The two scans of a pass. Both find the empty files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ScanKind {
+    /// It also chooses the victims.
+    First,
+    /// It follows the moves, and chooses none.
+    Second,
+}
+
 impl Collector {
     pub fn new(layer_bytes: u64) -> Self {
         Self {
-            layer_bytes,
+            memtable_bytes: layer_bytes,
             phase: Phase::Idle,
             victims: BTreeSet::new(),
             is_thorough: false,
             small_files: 0,
-            cramped_passes: 0,
-            is_cramped: false,
+            further_passes: 0,
+            needs_another_pass: false,
             scanned_at: Instant::now(),
             scanning_time: Duration::ZERO,
-            reviewed: None,
+            batches_at_review: None,
             is_overdue: false,
         }
     }
@@ -140,7 +150,7 @@ impl Collector {
     pub fn is_due(&self, tables: &Tables, more_bytes: u64) -> bool {
         let released = tables.generation().values().ledger().released_bytes + more_bytes;
         let [least, most] = RELEASED_FRACTIONS.map(|fraction| tables.bytes() / fraction);
-        let released_max = tables.table_bytes().clamp(least, most).max(self.layer_bytes);
+        let released_max = tables.table_bytes().clamp(least, most).max(self.memtable_bytes);
         can_collect(tables)
             && (self.is_overdue
                 || is_unconverted(tables)
@@ -155,8 +165,8 @@ impl Collector {
             return;
         }
         let written = Some(state.written());
-        if written != self.reviewed && !state.tables().files().is_empty() {
-            self.reviewed = written;
+        if written != self.batches_at_review && !state.tables().files().is_empty() {
+            self.batches_at_review = written;
             self.scanned_at = now;
             self.is_overdue = true;
             state.request_flush();
@@ -170,15 +180,15 @@ impl Collector {
         self.is_thorough = is_thorough;
         self.is_overdue = false;
         self.scanning_time = Duration::ZERO;
-        self.cramped_passes = 0;
-        self.is_cramped = false;
+        self.further_passes = 0;
+        self.needs_another_pass = false;
         self.phase = if !can_collect(&tables) {
             Phase::Remove
         } else if is_unconverted(&tables) && (tables.bytes() == 0 || self.check_room(&tables).is_ok()) {
             Phase::Convert(Cursor::default())
         } else {
             // Without room for a conversion, the scan may make some.
-            scan(tables, false)
+            begin_scan(tables, ScanKind::First)
         };
     }
 
@@ -197,37 +207,44 @@ impl Collector {
                 let is_done = self.move_values(state, &mut cursor, true)?;
                 if is_done {
                     generation.values().ledger().is_converted = true;
-                    scan(state.tables(), false)
+                    begin_scan(state.tables(), ScanKind::First)
                 } else {
                     Phase::Convert(cursor)
                 }
             }
             Phase::Move(mut cursor) => {
                 let is_done = self.move_values(state, &mut cursor, false)?;
-                if is_done { scan(state.tables(), true) } else { Phase::Move(cursor) }
+                if is_done { begin_scan(state.tables(), ScanKind::Second) } else { Phase::Move(cursor) }
             }
-            Phase::Scan { mut scan, released_bytes, is_last } => {
+            Phase::Scan { mut scan, released_bytes, kind } => {
                 let began = Instant::now();
                 let files = scan.advance(self.entries_max())?;
                 self.scanned_at = Instant::now();
                 self.scanning_time += self.scanned_at - began;
                 match files {
-                    None => Phase::Scan { scan, released_bytes, is_last },
-                    Some(files) => self.conclude(state, files, released_bytes, is_last)?,
+                    None => Phase::Scan { scan, released_bytes, kind },
+                    Some(files) => self.conclude(state, files, released_bytes, kind)?,
                 }
             }
-            Phase::Remove if generation.values().remove_obsolete(REMOVED_FILES_MAX)? > 0 => Phase::Remove,
-            Phase::Remove if self.is_cramped && self.cramped_passes < PASSES_MAX => {
-                self.cramped_passes += 1;
-                scan(state.tables(), false)
+            Phase::Remove => {
+                let removed = generation.values().remove_obsolete(REMOVED_FILES_MAX)?;
+                if removed > 0 { Phase::Remove } else { self.end_pass(state)? }
             }
-            // The error says why the conversion waits, and delays the next round.
-            Phase::Remove if is_unconverted(&state.tables()) => {
-                self.check_room(&state.tables())?;
-                Phase::Idle
-            }
-            Phase::Remove | Phase::Idle => Phase::Idle,
+            Phase::Idle => Phase::Idle,
         })
+    }
+
+    /// Begins another pass, or ends the round. Returns the next phase.
+    fn end_pass(&mut self, state: &EngineState) -> Result<Phase, KvError> {
+        if self.needs_another_pass && self.further_passes < PASSES_MAX {
+            self.further_passes += 1;
+            return Ok(begin_scan(state.tables(), ScanKind::First));
+        }
+        if is_unconverted(&state.tables()) {
+            // The error says why the conversion waits, and delays the next round.
+            self.check_room(&state.tables())?;
+        }
+        Ok(Phase::Idle)
     }
 
     /// Ends a scan: takes the files that it has found empty out of the ledger, and chooses the
@@ -237,22 +254,19 @@ impl Collector {
         state: &EngineState,
         files: Vec<Usage>,
         released_bytes: u64,
-        is_last: bool,
+        kind: ScanKind,
     ) -> Result<Phase, KvError> {
         let generation = Arc::clone(state.tables().generation());
         let (empty, used): (Vec<Usage>, Vec<Usage>) =
             files.into_iter().partition(|usage| usage.live_bytes == 0);
         self.victims.clear();
 
-        if !is_last {
-            // `room` is the number of live bytes that this pass may move.
-            let free = generation.free_bytes()?;
-            let room = (free - (RESERVE_MEMTABLES * self.layer_bytes).min(free / 2)) / 2;
-            let room = if free > RESERVE_MEMTABLES_MIN * self.layer_bytes { room } else { 0 };
-            let fitting = choose_victims(&used, self.is_thorough, self.layer_bytes, room);
-            let wanted = choose_victims(&used, self.is_thorough, self.layer_bytes, u64::MAX);
+        if kind == ScanKind::First {
+            let room = self.movable_bytes(generation.free_bytes()?);
+            let fitting = choose_victims(&used, self.is_thorough, self.memtable_bytes, room);
+            let wanted = choose_victims(&used, self.is_thorough, self.memtable_bytes, u64::MAX);
             let frees_some = !fitting.is_empty() || !empty.is_empty();
-            self.is_cramped = fitting != wanted && frees_some;
+            self.needs_another_pass = fitting != wanted && frees_some;
             self.victims = fitting;
         }
 
@@ -273,6 +287,16 @@ impl Collector {
         self.write(state, &Memtable::default())?;
         self.small_files = self.count_small(&state.tables());
         Ok(if self.victims.is_empty() { Phase::Remove } else { Phase::Move(Cursor::default()) })
+    }
+
+    /// The live bytes that a pass may move on a disk with `free` bytes: half of what the log's
+    /// reserve leaves.
+    fn movable_bytes(&self, free: u64) -> u64 {
+        if free <= RESERVE_MEMTABLES_MIN * self.memtable_bytes {
+            return 0;
+        }
+        let reserve = (RESERVE_MEMTABLES * self.memtable_bytes).min(free / 2);
+        (free - reserve) / 2
     }
 
     /// Flushes the next entries again that point into victims or, if it `converts`, have a large
@@ -303,7 +327,7 @@ impl Collector {
                     value => moved.insert(space, key.to_vec().into(), value?),
                 }
             }
-            let is_full = moves && (moved.bytes() >= self.layer_bytes || began.elapsed() >= STEP_TIME_MAX);
+            let is_full = moves && (moved.bytes() >= self.memtable_bytes || began.elapsed() >= STEP_TIME_MAX);
             Ok(!is_full && entries < self.entries_max())
         })?;
 
@@ -325,15 +349,15 @@ impl Collector {
     fn check_room(&self, tables: &Tables) -> Result<(), KvError> {
         let converts = is_unconverted(tables) && self.victims.is_empty();
         let reserve = if converts { CONVERSION_RESERVE_MEMTABLES } else { RESERVE_MEMTABLES_MIN };
-        tables.generation().check_room("moving the values", reserve * self.layer_bytes)
+        tables.generation().check_room("moving the values", reserve * self.memtable_bytes)
     }
 
     fn count_small(&self, tables: &Tables) -> usize {
-        tables.files().values().filter(|bytes| is_small(***bytes, self.layer_bytes)).count()
+        tables.files().values().filter(|bytes| is_small(***bytes, self.memtable_bytes)).count()
     }
 
     fn entries_max(&self) -> usize {
-        (self.layer_bytes / BYTES_PER_ENTRY) as usize
+        (self.memtable_bytes / BYTES_PER_ENTRY) as usize
     }
 }
 
@@ -347,9 +371,9 @@ pub fn room_to_convert(tables: &Tables) -> u64 {
 }
 
 /// The phase for a new scan of these tables.
-fn scan(tables: Arc<Tables>, is_last: bool) -> Phase {
+fn begin_scan(tables: Arc<Tables>, kind: ScanKind) -> Phase {
     let released_bytes = tables.generation().values().ledger().released_bytes;
-    Phase::Scan { scan: LivenessScan::of(tables), released_bytes, is_last }
+    Phase::Scan { scan: LivenessScan::of(tables), released_bytes, kind }
 }
 
 /// Whether the engine has format 4, and knows its `Layout`, which says where values are divided.

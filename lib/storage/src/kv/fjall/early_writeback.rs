@@ -73,17 +73,20 @@ impl EarlyWriteback {
 }
 
 impl Tables {
+    /// Finds the tables that are being made, and begins the writeback of what is new in them.
     fn write_out(&mut self, folder: &Path) {
         self.find_new(folder);
-        if self.begin_writing(folder) == 0 {
+        let new_bytes = self.write_new_parts(folder);
+        if new_bytes == 0 {
             // Nothing was found to write. Small tables may have come and gone unnoticed, so that
             // the present one is further ahead than `find_new` looks.
             self.next = highest_number(folder).unwrap_or_default().max(self.next);
             self.find_new(folder);
-            self.begin_writing(folder);
+            self.write_new_parts(folder);
         }
     }
 
+    /// Adds the tables with the next numbers to `newest`, and keeps only the last `NEWEST`.
     fn find_new(&mut self, folder: &Path) {
         // Unused numbers leave gaps.
         let is_there = |number: &u64| folder.join(number.to_string()).exists();
@@ -97,23 +100,24 @@ impl Tables {
 
     /// Begins the writeback of the new part of each table, and forgets the complete ones. Returns
     /// how many bytes there were to write.
-    fn begin_writing(&mut self, folder: &Path) -> u64 {
-        let mut new = 0;
+    fn write_new_parts(&mut self, folder: &Path) -> u64 {
+        let mut new_bytes = 0;
         self.newest.retain_mut(|NewTable { number, begun }| {
-            let table = begin_writing(&folder.join(number.to_string()), *begun);
-            // A table that cannot be opened was merged away.
-            let Ok(Some(length)) = table else { return false };
-            new += length - *begun;
+            let result = begin_writing_table(&folder.join(number.to_string()), *begun);
+            // A table that is complete has no length here. One that cannot be opened was merged
+            // away.
+            let Ok(Some(length)) = result else { return false };
+            new_bytes += length - *begun;
             *begun = length;
             true
         });
-        new
+        new_bytes
     }
 }
 
 /// Begins the writeback of a table from the offset `begun` on, and returns its length. A table with
 /// a trailer is complete, and fjall syncs it: then this does nothing, and returns `None`.
-fn begin_writing(table: &Path, begun: u64) -> io::Result<Option<u64>> {
+fn begin_writing_table(table: &Path, begun: u64) -> io::Result<Option<u64>> {
     let file = File::open(table)?;
     let mut end = [0; TRAILER_BYTES];
     let length = file.metadata()?.len().max(begun);

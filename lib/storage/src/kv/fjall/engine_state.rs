@@ -78,7 +78,7 @@ struct Visible {
     snapshot: FjallSnapshot,
     /// The number of batches that were written since the engine was opened.
     written: u64,
-    /// How many of them are not in the memtable any more.
+    /// How many of them are being flushed or are in the tables, and so have left the memtable.
     frozen: u64,
 }
 
@@ -189,12 +189,12 @@ impl EngineState {
         visible.written += 1;
         let bytes = visible.snapshot.memtable.bytes();
         // The bytes by which the memtable of a large store may exceed the usual size.
-        let more = flushed_at * (visible.snapshot.tables.memtable_factor() - 1);
-        let is_due = bytes >= flushed_at + more && visible.snapshot.flushing.is_none();
-        // What follows locks `status`, which may not come second.
+        let extra_bytes = flushed_at * (visible.snapshot.tables.memtable_factor() - 1);
+        let is_due = bytes >= flushed_at + extra_bytes && visible.snapshot.flushing.is_none();
+        // The calls below lock `status`, and no thread may do that while it holds `visible`.
         drop(visible);
 
-        let memtable_max = memtable_max + 2 * more;
+        let memtable_max = memtable_max + 2 * extra_bytes;
         self.is_backlogged.store(bytes >= memtable_max / 2, Ordering::Relaxed);
         if is_due {
             self.notify();
@@ -421,8 +421,8 @@ impl EngineState {
             let visible = &mut self.visible_mut().snapshot.tables;
             // The new tables may already contain a memtable that is being flushed, which shows in a
             // newer sequence number. Then the flusher installs them.
-            let is_as_old = tables.newest() <= visible.newest();
-            let replaces = is_as_old && tables.version() > visible.version();
+            let has_newer_flush = tables.newest() > visible.newest();
+            let replaces = !has_newer_flush && tables.version() > visible.version();
             if replaces { Some(std::mem::replace(visible, tables)) } else { None }
         };
         if let Some(old) = old {

@@ -80,21 +80,21 @@ pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThread
 }
 
 /// Looks for the tables that make reads fail, and notes the broken ones.
-fn examine(state: &EngineState, generation: &Generation, suspicion: &Suspicion, pauses: bool) {
+fn examine(state: &EngineState, generation: &Generation, suspicion: &Suspicion, may_pause: bool) {
     let pause = |time| {
         state.wait_for_changes(time, |_| generation.is_interrupted());
     };
-    if pauses && suspicion.failed_excisions > 0 {
+    if may_pause && suspicion.failed_excisions > 0 {
         pause(PAUSE_PER_FAILURE * suspicion.failed_excisions.min(FAILURES_MAX));
     }
 
     let mut tables = Vec::from_iter(generation.runs().iter().flat_map(|run| run.iter().cloned()));
-    // The tables that may have the suspect key come first.
+    // The tables that may have the suspect key come first, because `false` sorts before `true`.
     tables.sort_by_key(|reader| !reader.table.metadata.key_range.contains_key(&suspicion.near));
     let began = Instant::now();
     let mut next_pause = PAUSE_MIN;
     while !tables.is_empty() && !generation.is_interrupted() {
-        let is_last = !pauses || began.elapsed() >= PATIENCE;
+        let is_last_attempt = !may_pause || began.elapsed() >= PATIENCE;
         // Only the tables that are to be read again stay in the list.
         tables.retain(|reader| {
             if generation.is_interrupted() {
@@ -102,7 +102,7 @@ fn examine(state: &EngineState, generation: &Generation, suspicion: &Suspicion, 
             }
             match check(state, reader) {
                 Condition::Sound => false,
-                Condition::Unreadable if !is_last => true,
+                Condition::Unreadable if !is_last_attempt => true,
                 Condition::Unreadable | Condition::Broken => {
                     generation.found().note_broken(reader.table.id());
                     false
@@ -128,8 +128,11 @@ fn check(state: &EngineState, reader: &TableReader) -> Condition {
         // The process has too many open files, which says nothing about the table. The next failed
         // read asks for another examination.
         Err(error) if error.raw_os_error().is_some() => Condition::Sound,
-        Ok(None) | Err(_) if mend(state, reader) => Condition::Sound,
-        Ok(None) | Err(_) => Condition::Broken,
+        // The table has wrong bytes.
+        Ok(None) | Err(_) => {
+            let is_corrected = mend(state, reader);
+            if is_corrected { Condition::Sound } else { Condition::Broken }
+        }
     }
 }
 

@@ -7,6 +7,11 @@
 //! entries are left out, the old generation is kept as an *original* (`originals.rs`). A table is
 //! *broken* if an examination could neither read nor correct it (`examination.rs`).
 //!
+//! There are two phases. `prepare` copies the generation, rewrites the broken tables, and collects
+//! the tombstones and the changes that are only in memory. `switch_to` flushes these to the new
+//! generation, and makes it the live one. The background threads stand still during both. A
+//! generation's `found()` has the damage that is known in it.
+//!
 //! A lost block may have overwritten or removed entries of older tables, which would show again.
 //! Those that its table's filter does not rule out get a tombstone. Afterwards, an entry that is
 //! there is right, but a key that is absent within a lost span may have been lost. The store
@@ -81,7 +86,8 @@ struct Prepared {
 }
 
 impl FjallKv {
-    /// See [`Kv::excise`](super::Kv::excise). Returns false if it has to wait for room.
+    /// See [`Kv::excise`](super::Kv::excise). `record` gives the batch that records the lost spans.
+    /// Returns false if it has to wait for room.
     pub(super) fn excise_tables(&mut self, record: RecordLoss<'_>, keep: Keep) -> Result<bool, KvError> {
         let old = Arc::clone(self.state.tables().generation());
         let broken = broken_tables(&old);
@@ -94,7 +100,8 @@ impl FjallKv {
         let memtables = flushing.iter().chain([memtable]).map(Memtable::bytes);
         let bytes: u64 = broken.iter().map(|reader| reader.table.metadata.file_size).chain(memtables).sum();
         let room = old.check_room("replacing a damaged table", 2 * (bytes + self.options.layer_bytes));
-        // Only for broken tables is a lack of room noted, so that they are excised later.
+        // If tables are broken, `allows_excision` also notes a lack of room, so that they are
+        // excised later.
         let may_begin =
             if broken.is_empty() { room.is_ok() } else { old.found().allows_excision(room.is_ok()) };
         if !may_begin {
@@ -121,7 +128,7 @@ impl FjallKv {
     /// is left of the attempt.
     fn prepare(&mut self, old: &Arc<Generation>, keep: Keep) -> Result<Option<Prepared>, KvError> {
         let mut broken = broken_tables(old);
-        // An error may have passed since the examination.
+        // An error may have passed since the examination. Such a table is trusted again, and stays.
         broken.retain(|reader| match verify(&reader.table) {
             Ok(checksums) => {
                 reader.trust(checksums);
@@ -149,7 +156,7 @@ impl FjallKv {
         broken: &[Arc<TableReader>],
         keep: Keep,
     ) -> Result<Prepared, KvError> {
-        let rewritten = copy_without(old, broken, path)?;
+        let rewritten = copy_without_lost_blocks(old, broken, path)?;
         // The small files, such as the catalog, may be damaged too: nothing has read them since the
         // start.
         CheckedGeneration::of(path)?.repair(|| new_catalog(&self.directory, &self.options, &self.format))?;
@@ -185,6 +192,7 @@ impl FjallKv {
     /// bring its key back.
     fn flush_all(&self, old: &Arc<Generation>) -> Result<(), KvError> {
         let batches = self.state.request_flush();
+        // No memtable reaches this size, so only those that the request covers are frozen.
         while let Some(frozen) = self.state.freeze(u64::MAX) {
             separation::flush(&frozen.tables, &frozen.memtable, &BTreeSet::new(), true)?;
             self.state.install_flushed(frozen, Tables::of(old));
@@ -217,6 +225,7 @@ impl FjallKv {
         if keeps_old {
             // The mark names the old generation as an original. Once it exists, an opening takes
             // the new generation for the live one, so its files must stay even if `CURRENT` fails.
+            // Those of a retired generation are removed when it is dropped.
             generation.retire(false);
             mark(generation.path(), self.format.live())?;
         }
@@ -245,7 +254,7 @@ fn readers_of(runs: &[Run]) -> Vec<Arc<TableReader>> {
 }
 
 /// Makes a durable copy of a generation at `path`, with the trusted blocks of the `broken` tables.
-fn copy_without(
+fn copy_without_lost_blocks(
     old: &Generation,
     broken: &[Arc<TableReader>],
     path: &Path,
@@ -355,14 +364,14 @@ fn remaining_entries(broken: &TableReader) -> Result<Entries, KvError> {
 }
 
 /// Adds a tombstone to `changes` for each entry of an older table that a lost block may have
-/// hidden.
+/// hidden. The tables are in *runs* of tables that do not overlap, and newer runs come first.
 fn hide_older(generation: &Generation, rewritten: &Rewritten, changes: &mut Batch) -> Result<(), KvError> {
     let Rewritten { broken, lost, .. } = rewritten;
     let runs = generation.runs();
     let has_broken = |run: &Run| run.iter().any(|reader| reader.table.id() == broken.table.id());
     let place = runs.iter().position(has_broken).expect("it has its old place");
     // The table as it was, with its filter and its damage.
-    let original: [Run; 1] = [[Arc::clone(broken)].into()];
+    let old_table: [Run; 1] = [[Arc::clone(broken)].into()];
     let limits = generation.format().limits();
     let failed = |error| entry_error(generation.path(), error);
 
@@ -371,13 +380,14 @@ fn hide_older(generation: &Generation, rewritten: &Rewritten, changes: &mut Batc
         let mut older = MergedScan::new(&runs[place + 1..], keys, Direction::Forward);
         while let Some((key, _)) = older.advance().map_err(failed)? {
             assert!(span.contains(&key), "expected to hide keys of {span:?}, found {key:?}");
+            // The first byte of a key in the tree is the number of its space.
             let Some(space) = Space::from_number(key[0]) else { continue };
             let is_in_newer_table = look_up(&runs[..place], &key, limits).map_err(failed)?.is_some();
             if is_in_newer_table {
                 continue;
             }
             // The broken table is known to lack the key if its filter or a sound block says so.
-            let is_ruled_out = matches!(look_up(&original, &key, limits), Ok(None));
+            let is_ruled_out = matches!(look_up(&old_table, &key, limits), Ok(None));
             if !is_ruled_out {
                 changes.push(space, Bytes::copy_from_slice(&key[1..]), None);
             }

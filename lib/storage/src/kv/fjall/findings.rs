@@ -133,12 +133,18 @@ impl Found {
     /// examination first, since the older tables that it reads may have been damaged meanwhile.
     pub fn allows_excision(&self, has_room: bool) -> bool {
         let mut state = self.state();
-        let has_waited = std::mem::replace(&mut state.lacks_room, !has_room);
-        if has_room && has_waited {
+        if !has_room {
+            state.lacks_room = true;
+            return false;
+        }
+        let has_waited_for_room = state.lacks_room;
+        if has_waited_for_room {
+            state.lacks_room = false;
             state.broken = BTreeSet::new();
             state.suspicion = Some(Bytes::new());
+            return false;
         }
-        has_room && !has_waited
+        true
     }
 
     pub fn note_broken(&self, table: u64) {
@@ -188,6 +194,8 @@ impl Found {
 }
 
 impl State {
+    /// The state of the tables' blocks, as the store learns it. They are suspect while an
+    /// examination is due or runs, and lost while broken tables wait for their excision.
     fn blocks(&self) -> Blocks {
         if self.is_examining {
             Blocks::Suspect

@@ -26,6 +26,10 @@
 //! compaction makes a new *version* of it: a *manifest* lists the version's tables, and the tree's
 //! *pointer* is the file that names the newest manifest. A *run* is a sequence of tables that are
 //! sorted and do not overlap. An *original* is a generation that is preserved after damage.
+//!
+//! Each key in the tree begins with the number of its *space*, one of the engine's separate sets of
+//! keys. From format 4 on, large values are in value files beside the tree. The *ledger*, an entry
+//! of the tree, lists these files (`value_set.rs`).
 
 use std::{
     collections::BTreeSet,
@@ -135,7 +139,7 @@ impl Generation {
             .worker_threads_unchecked(0)
             .manual_journal_persist(true);
 
-        let open = || {
+        let open_database = || {
             let database = builder.open()?;
             let content = database.keyspace(CONTENT, || {
                 KeyspaceCreateOptions::default().compaction_strategy(Arc::new(levels.usual()))
@@ -144,7 +148,7 @@ impl Generation {
             database.persist(PersistMode::SyncAll)?;
             Ok(Opened { _database: database, content })
         };
-        let opened = catch_panic(&path, open)?;
+        let opened = catch_panic(&path, open_database)?;
         let open = opened.map_err(opening_error(&path))?;
         // fjall does not sync the names of new keyspaces, and a missing one is refused as damage.
         sync_directory(&path.join(KEYSPACES))?;
@@ -166,6 +170,7 @@ impl Generation {
 
         let values = ValueSet::open(&path, read_ledger(&path, &runs, format)?.as_deref(), format)?;
         values.remove_unlisted()?;
+        // An empty tree has no values from format 3 that would have to move into value files.
         values.ledger().is_converted |= format.separates_values() && tree.table_count() == 0;
 
         let generation = Self {
@@ -198,6 +203,7 @@ impl Generation {
     ) -> Result<(Arc<Self>, Vec<Run>), KvError> {
         let cache = Arc::new(Cache::with_capacity_bytes(ORIGINAL_CACHE_BYTES));
         let open_tables = OpenTables::new(0, cache, Arc::new(DescriptorTable::new(ORIGINAL_FILES_MAX)));
+        // Each table becomes a run of its own.
         let runs = open_tables.of(tables.chunks(1));
         let ledger = read_ledger(&path, &runs, &live.format)?;
         let generation = Self {
@@ -414,10 +420,10 @@ impl Generation {
     pub fn compact_fully(&self) -> Result<(), KvError> {
         let tree = self.tree();
         let last = tree.current_version().level_count() - 1;
-        // The number of tables above the last level.
-        let upper = (0..last).filter_map(|level| tree.level_table_count(level)).sum::<usize>();
+        let upper_tables = (0..last).filter_map(|level| tree.level_table_count(level)).sum::<usize>();
         let before = self.live_bytes();
-        if upper > 0 || tree.tombstone_count() > 0 {
+        if upper_tables > 0 || tree.tombstone_count() > 0 {
+            // `UNKNOWN` is the highest number, so without a size all tables count as live.
             self.check_room("merging all tables", before.unwrap_or(UNKNOWN).min(tree.disk_space()))?;
             self.is_merging_all.store(true, Ordering::Relaxed);
             // A table that is flushed meanwhile is verified by its flush.
@@ -466,6 +472,7 @@ impl Generation {
             // The first merge determines the size.
             None => (0, bytes),
         };
+        // Dead data of up to twice the size of a table does not count.
         let dead = bytes.saturating_sub(live).saturating_sub(2 * self.table_bytes);
         // The first condition saves a system call.
         dead > live / DEAD_FRACTION_MIN
@@ -509,8 +516,8 @@ impl Generation {
         doing: &str,
         write: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>,
     ) -> Result<(), KvError> {
-        let failed = |error| tree_error(format!("{doing} of {}", self.path.display()), error);
-        self.remove_leftovers().map_err(|error| failed(error.into()))?;
+        let describe = |error| tree_error(format!("{doing} of {}", self.path.display()), error);
+        self.remove_leftovers().map_err(|error| describe(error.into()))?;
 
         let before = self.version();
         let result = {
@@ -531,7 +538,7 @@ impl Generation {
             if matches!(&error, lsm_tree::Error::Io(error) if may_be_damage(error)) {
                 self.found.suspect();
             }
-            self.found.note_table(Bytes::new(), failed(error))
+            self.found.note_table(Bytes::new(), describe(error))
         })
     }
 
@@ -593,9 +600,13 @@ impl Drop for Generation {
 }
 
 /// Whether to merge all tables, which frees `dead` bytes and needs `needed` of the `free` ones.
+///
+/// For example, a merge of 2 GiB of live data needs a room of 2.5 GiB. It usually begins above
+/// 2 GiB of dead data. With less than 3.75 GiB free, it begins above 0.5 GiB.
 fn should_merge_all(live: u64, dead: u64, needed: u64, free: u64) -> bool {
     // The log and the flushes need room meanwhile.
-    let room = needed.saturating_add((needed / 4).max(RESERVE_BYTES).min(needed));
+    let margin = (needed / 4).max(RESERVE_BYTES).min(needed);
+    let room = needed.saturating_add(margin);
     // Less than one and a half times the room is free, so the merge may soon be impossible.
     let is_last_chance = dead > live / DEAD_FRACTION_MIN && free / 3 < room / 2;
     free > room && (dead > live || is_last_chance)

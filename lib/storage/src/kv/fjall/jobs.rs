@@ -4,6 +4,11 @@
 //! the order that they want. The flusher also runs the collector of dead values (`collector.rs`),
 //! one step after each flush and whenever there is nothing to flush.
 //!
+//! The collector's steps form *rounds*, each of which looks for dead values and frees their space.
+//! A round begins when it is due, or on a *request*. A defragmentation makes such numbered requests
+//! to free all dead space, and waits for their results. The flusher serves one with a thorough
+//! round, and the compactor with a merge of all tables.
+//!
 //! A failed job is tried again, with increasing pauses. Meanwhile changes stay in memory, and
 //! [`EngineTrouble`](super::EngineTrouble) reports the failure: a disk that was full for a moment
 //! must not end the engine. When there are so many changes that the writer must wait, it waits for
@@ -48,37 +53,36 @@ enum Next {
 struct BackgroundJob {
     job: Job,
     generation: Arc<Generation>,
-    /// The size of a full memtable.
-    flushed_at: u64,
+    /// The size at which a memtable is flushed.
+    full_memtable_bytes: u64,
     /// The last pause after a failure.
     pause: Duration,
     /// The number of batches at the last check for dead data.
-    checked_at: u64,
+    batches_at_check: u64,
     /// Whether the job's last wait has lasted for [`CHECK_INTERVAL`] without a change. Only then is
     /// a small memtable checked for dead data: in a busy engine, the flushes find it.
     is_idle: bool,
     collector: Collector,
     /// The number of the defragmentation's request that the collector's round serves, if any.
-    request: Option<u64>,
+    served_request: Option<u64>,
     /// When the collector's last round failed; `None` if it has succeeded.
-    failed_at: Option<Instant>,
+    round_failed_at: Option<Instant>,
     /// The pause between a failed round and the next. An engine without threads has none.
     round_pause: Duration,
 }
 
 impl BackgroundJob {
-    /// Creates a job. Memtables are flushed when they have `flushed_at` bytes.
-    fn new(job: Job, generation: &Arc<Generation>, flushed_at: u64) -> Self {
+    fn new(job: Job, generation: &Arc<Generation>, full_memtable_bytes: u64) -> Self {
         Self {
             job,
             generation: Arc::clone(generation),
-            flushed_at,
+            full_memtable_bytes,
             pause: Duration::ZERO,
-            checked_at: 0,
+            batches_at_check: 0,
             is_idle: false,
-            collector: Collector::new(flushed_at),
-            request: None,
-            failed_at: None,
+            collector: Collector::new(full_memtable_bytes),
+            served_request: None,
+            round_failed_at: None,
             round_pause: Duration::ZERO,
         }
     }
@@ -121,7 +125,8 @@ impl BackgroundJob {
     fn wait_for_work(&mut self, state: &EngineState, seen: u64) {
         let is_over = |changes| changes != seen || self.generation.is_interrupted();
         let began = Instant::now();
-        // Nothing announces that retired tables have lost their last reader.
+        // Tables that a flush or a merge has replaced are *retired* until their last reader is
+        // gone. Nothing announces that, so the job polls while `release_retired` leaves some.
         while state.release_retired() && began.elapsed() < CHECK_INTERVAL {
             let has_timed_out = state.wait_for_changes(RELEASE_INTERVAL, is_over);
             if !has_timed_out {
@@ -143,8 +148,10 @@ impl BackgroundJob {
         if self.generation.has_compaction_backlog() {
             return Next::Wait;
         }
-        let Some(frozen) = state.freeze(self.flushed_at) else {
-            return if self.collect(state) { Next::Continue } else { self.flush_if_worthwhile(state) };
+        let Some(frozen) = state.freeze(self.full_memtable_bytes) else {
+            // No memtable is due for a flush.
+            let has_collected = self.collect(state);
+            return if has_collected { Next::Continue } else { self.flush_if_worthwhile(state) };
         };
 
         let result = separation::flush(&frozen.tables, &frozen.memtable, self.collector.victims(), true);
@@ -160,19 +167,9 @@ impl BackgroundJob {
 
     /// Runs a step of the collector, if it has work. Returns whether it had.
     fn collect(&mut self, state: &EngineState) -> bool {
-        let requested = state.requested(Job::Flush);
-        let may_begin =
-            self.collector.is_idle() && self.failed_at.is_none_or(|at| at.elapsed() >= self.round_pause);
-        // A failed round is always repeated, because it may have cleared the state that made it
-        // due.
-        let is_due = || self.failed_at.is_some() || self.collector.is_due(&state.tables(), 0);
-        // A new request begins a thorough round at once, in place of any other.
-        if requested != self.request || (may_begin && is_due()) {
-            self.request = requested;
-            self.collector.begin(state.tables(), requested.is_some());
-        }
-
+        self.begin_round_if_due(state);
         if self.collector.is_idle() {
+            // A review may make a round due, if the last one is long ago.
             self.collector.review(state, Instant::now());
             // Snapshots may have kept some files beyond the round that freed them. A failure to
             // remove them is left for the next round to report.
@@ -182,25 +179,46 @@ impl BackgroundJob {
 
         let result = self.collector.step(state);
         if self.collector.is_idle() {
-            self.failed_at = result.is_err().then(Instant::now);
-            // The caller of a request gets the error, and decides whether to try again.
-            if self.request.is_none() || result.is_ok() {
-                state.record_round(&result);
-            }
-            if let Some(requested) = self.request.take() {
-                state.finish_request(Job::Flush, requested, result);
-            }
+            self.finish_round(state, result);
         }
         true
+    }
+
+    fn begin_round_if_due(&mut self, state: &EngineState) {
+        let requested = state.requested(Job::Flush);
+        let is_new_request = requested != self.served_request;
+        let may_begin = self.collector.is_idle()
+            && self.round_failed_at.is_none_or(|at| at.elapsed() >= self.round_pause);
+        // A failed round is always repeated, because it may have cleared the state that made it
+        // due.
+        let is_due = || self.round_failed_at.is_some() || self.collector.is_due(&state.tables(), 0);
+        // A new request begins a thorough round at once, in place of any other.
+        if is_new_request || (may_begin && is_due()) {
+            self.served_request = requested;
+            let is_thorough = requested.is_some();
+            self.collector.begin(state.tables(), is_thorough);
+        }
+    }
+
+    /// Reports the result of the collector's round.
+    fn finish_round(&mut self, state: &EngineState, result: Result<(), KvError>) {
+        self.round_failed_at = result.is_err().then(Instant::now);
+        // The error of a requested round goes only to its caller, who decides whether to try again.
+        if self.served_request.is_none() || result.is_ok() {
+            state.record_round(&result);
+        }
+        if let Some(requested) = self.served_request.take() {
+            state.finish_request(Job::Flush, requested, result);
+        }
     }
 
     /// Requests a flush of a small memtable, if its changes make it worthwhile to free dead space.
     fn flush_if_worthwhile(&mut self, state: &EngineState) -> Next {
         let written = state.written();
-        if !self.is_idle || written == self.checked_at {
+        if !self.is_idle || written == self.batches_at_check {
             return Next::Wait;
         }
-        self.checked_at = written;
+        self.batches_at_check = written;
 
         let snapshot = state.snapshot();
         let effect = snapshot.tables.effect(&snapshot.memtable.writes());
@@ -266,6 +284,7 @@ pub struct BackgroundThreads {
 
 impl BackgroundThreads {
     /// Starts a thread for each job; if `manual`, leaves them to the callers that wait for them.
+    /// Memtables are flushed when they have `flushed_at` bytes.
     pub fn start(
         state: &Arc<EngineState>,
         generation: &Arc<Generation>,

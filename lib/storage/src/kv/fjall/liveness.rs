@@ -145,7 +145,7 @@ pub fn is_small(bytes: u64, layer_bytes: u64) -> bool {
 }
 
 /// The files whose live tails should move, together at most `room_bytes`. If `is_thorough`, these
-/// are all files with dead tails.
+/// are all files with dead tails. `layer_bytes` is the size of a memtable.
 ///
 /// Otherwise only files that are at least half dead are chosen, so that a move writes less than it
 /// frees. Waiting makes them emptier, so none is chosen while dead tails take less than half as
@@ -159,21 +159,22 @@ pub fn choose_victims(
     let mut files = files.to_vec();
     // The emptiest files come first.
     files.sort_by_key(|usage| u128::from(usage.live_bytes) * 1_000 / u128::from(usage.bytes.max(1)));
-    let allowed = files.iter().map(|usage| usage.live_bytes).sum::<u64>() / 2 + 2 * layer_bytes;
-    let mut dead: u64 = files.iter().map(Usage::dead_bytes).sum();
+    let dead_bytes_max = files.iter().map(|usage| usage.live_bytes).sum::<u64>() / 2 + 2 * layer_bytes;
+    let mut dead_bytes: u64 = files.iter().map(Usage::dead_bytes).sum();
     // A move fills a memtable with uncompressed values. A file that is small only through their
     // compression would come out just as small, in every round.
-    let would_grow = |usage: &Usage| is_small(usage.bytes.max(usage.uncompressed_bytes), layer_bytes);
-    let merges_small = files.iter().filter(|usage| would_grow(usage)).count() >= SMALL_FILES_MAX;
+    let is_truly_small = |usage: &Usage| is_small(usage.bytes.max(usage.uncompressed_bytes), layer_bytes);
+    let has_many_small = files.iter().filter(|usage| is_truly_small(usage)).count() >= SMALL_FILES_MAX;
 
     let mut victims = BTreeSet::new();
     for usage in files {
-        let pays = dead > allowed && usage.dead_bytes() >= usage.live_bytes;
-        let is_wanted =
-            pays || (is_thorough && usage.dead_bytes() > 0) || (merges_small && would_grow(&usage));
+        let is_half_dead = usage.dead_bytes() >= usage.live_bytes;
+        let is_wanted = (dead_bytes > dead_bytes_max && is_half_dead)
+            || (is_thorough && usage.dead_bytes() > 0)
+            || (has_many_small && is_truly_small(&usage));
         if is_wanted && usage.live_bytes <= room_bytes {
             room_bytes -= usage.live_bytes;
-            dead -= usage.dead_bytes();
+            dead_bytes -= usage.dead_bytes();
             victims.insert(usage.file);
         }
     }

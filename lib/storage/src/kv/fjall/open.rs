@@ -1,8 +1,10 @@
 //! Opens an engine in two steps: all checks first, and then all changes.
 //!
-//! `CURRENT` has no checksum, and may have been put back from another time. So a tree with a ledger
-//! of value files has format 4, whatever `CURRENT` says. And a generation with content is not
-//! discarded even if `CURRENT` says that the first one was being created.
+//! The file `CURRENT` names the live generation and its format: 3, or 4 if it *separates* large
+//! values into value files. It has no checksum, and may have been put back from another time. So a
+//! tree with a ledger, the list of its value files, has format 4, whatever `CURRENT` says. And a
+//! generation with content is not discarded even if `CURRENT` says that the first one was being
+//! created.
 //!
 //! An *original* is an earlier generation that the live one keeps after damage. The live one names
 //! it by an empty file, its *mark* (`original_marks.rs`).
@@ -63,15 +65,17 @@ impl CheckedStore {
     /// [`KvError::Damaged`] for damage that only another copy of the data repairs.
     pub fn of(directory: &Path) -> Result<Self, KvError> {
         let numbers = generations(directory)?;
-        let filled = numbers.iter().find(|number| has_content(&generation_path(directory, **number)));
-        let live = match (read_current(directory)?, numbers.first(), filled) {
-            (Current::Generation { number, separates_values }, ..) if numbers.contains(&number) => {
+        let has_any_content = numbers.iter().any(|number| has_content(&generation_path(directory, *number)));
+        let live = match read_current(directory)? {
+            Current::Generation { number, separates_values } if numbers.contains(&number) => {
                 Some(Live::named(directory, &numbers, number, separates_values)?)
             }
-            // The directory is new, or its first start was cut off before it had any content.
-            (Current::Missing, None, _) | (Current::Creating, _, None) => None,
-            (found, first, _) => {
-                let error = misnaming(directory, found, first.copied());
+            // The directory is new.
+            Current::Missing if numbers.is_empty() => None,
+            // The first start was cut off before it had any content.
+            Current::Creating if !has_any_content => None,
+            found => {
+                let error = misnaming(directory, found, numbers.first().copied());
                 Some(Live::newest_complete(directory, &numbers, error)?)
             }
         };
@@ -105,6 +109,7 @@ impl CheckedStore {
         self.open_with(options, false)
     }
 
+    /// As `open`. A `manual` engine starts no threads.
     pub(super) fn open_with(self, options: FjallOptions, manual: bool) -> Result<FjallKv, KvError> {
         let Self { directory, live } = self;
         let newest = live.as_ref().map_or(FIRST_GENERATION, |live| live.number);
@@ -199,7 +204,8 @@ impl Live {
     ) -> Result<Arc<Generation>, KvError> {
         self.generation.repair(|| new_catalog(directory, options, format))?;
         let live = Generation::open(generation_path(directory, self.number), options, format)?;
-        // This comes first, or an error below would remove its files.
+        // A generation is opened as retired, which means that dropping it removes its files. That
+        // is turned off first, because an error below drops it.
         live.retire(false);
         if self.misnamed.is_some() {
             point_to(directory, self.number, self.separates_values)?;
@@ -251,6 +257,7 @@ pub fn new_catalog(
     format: &Arc<Format>,
 ) -> Result<PathBuf, KvError> {
     let path = generation_path(directory, unused_generation(directory, FIRST_GENERATION)?);
+    // It is dropped at once, and keeps its files only if it is not retired.
     Generation::open(path.clone(), options, format)?.retire(false);
     Ok(path.join(KEYSPACES).join(CATALOG))
 }

@@ -108,20 +108,9 @@ impl CheckedGeneration {
         or_mend(check_format(&version), Mend::File(version, FORMAT_MARKER.to_vec()), &mut mends)?;
         let has_journal = check_journals(generation, &mut mends)?;
 
-        let keyspaces = generation.join(KEYSPACES);
-        // The directory of the content, as the catalog names it, and the catalog's leftovers.
-        let catalog = Tree::check(keyspaces.join(CATALOG), read_manifest)
-            .and_then(|catalog| Ok((content_keyspace(&keyspaces, &catalog)?, catalog.leftovers)));
-        let usual = (keyspaces.join(USUAL_CONTENT_ID.to_string()), Vec::new());
-        let (directory, mut leftovers) = match catalog {
-            // A damaged catalog is rebuilt only if the usual keyspace is the only one. A new
-            // catalog names only that one, and fjall would delete any other.
-            Err(error) if keyspaces_beside_catalog(&keyspaces)?.ne([USUAL_CONTENT_ID]) => return Err(error),
-            catalog => or_mend(catalog, Mend::Catalog, &mut mends)?.unwrap_or(usual),
-        };
-
-        let content = Tree::check(directory, |tree| read_or_mend_manifest(tree, &mut mends))?;
-
+        let Catalog { content_directory, mut leftovers } =
+            check_catalog(&generation.join(KEYSPACES), &mut mends)?;
+        let content = Tree::check(content_directory, |tree| read_or_mend_manifest(tree, &mut mends))?;
         leftovers.extend(content.leftovers.iter().cloned());
         Ok(Self { path: generation.to_owned(), mends, has_journal, leftovers, content, _lock })
     }
@@ -188,12 +177,44 @@ fn or_mend<T>(
     mends: &mut Vec<(Mend, KvError)>,
 ) -> Result<Option<T>, KvError> {
     match checked {
-        Err(error @ KvError::Damaged { .. }) => {
-            mends.push((mend, error));
-            Ok(None)
-        }
-        checked => checked.map(Some),
+        Ok(value) => Ok(Some(value)),
+        Err(error) => note_mend(error, mend, mends).map(|()| None),
     }
+}
+
+/// Notes the `mend` if the error is damage. Any other error is returned.
+fn note_mend(error: KvError, mend: Mend, mends: &mut Vec<(Mend, KvError)>) -> Result<(), KvError> {
+    if !matches!(error, KvError::Damaged { .. }) {
+        return Err(error);
+    }
+    mends.push((mend, error));
+    Ok(())
+}
+
+/// What the check of the catalog has found.
+struct Catalog {
+    content_directory: PathBuf,
+    /// The catalog's removed tables that the file system has kept under another name.
+    leftovers: Vec<PathBuf>,
+}
+
+/// Checks the catalog, or notes that it has to be rebuilt.
+fn check_catalog(keyspaces: &Path, mends: &mut Vec<(Mend, KvError)>) -> Result<Catalog, KvError> {
+    let checked = Tree::check(keyspaces.join(CATALOG), read_manifest).and_then(|tree| {
+        let content_directory = content_keyspace(keyspaces, &tree)?;
+        Ok(Catalog { content_directory, leftovers: tree.leftovers })
+    });
+    let error = match checked {
+        Ok(catalog) => return Ok(catalog),
+        Err(error) => error,
+    };
+    // A damaged catalog is rebuilt only if the usual keyspace is the only one. A new catalog names
+    // only that one, and fjall would delete any other.
+    if keyspaces_beside_catalog(keyspaces)?.ne([USUAL_CONTENT_ID]) {
+        return Err(error);
+    }
+    note_mend(error, Mend::Catalog, mends)?;
+    Ok(Catalog { content_directory: keyspaces.join(USUAL_CONTENT_ID.to_string()), leftovers: Vec::new() })
 }
 
 /// The tables of a tree. If its pointer or its manifest is damaged, they are from the spare copy.
@@ -203,7 +224,7 @@ fn read_or_mend_manifest(tree: &Path, mends: &mut Vec<(Mend, KvError)>) -> Resul
         Err(error) => error,
     };
     let Some(mended) = spare_manifest::mend(tree) else { return Err(error) };
-    or_mend::<()>(Err(error), Mend::File(mended.path, mended.content), mends)?;
+    note_mend(error, Mend::File(mended.path, mended.content), mends)?;
     Ok(mended.tables)
 }
 
@@ -270,7 +291,7 @@ fn check_journals(generation: &Path, mends: &mut Vec<(Mend, KvError)>) -> Result
         let mut first = [0];
         if let Err(error) = File::open(&entry.path).and_then(|mut file| file.read(&mut first)) {
             let error = unreadable(&entry.path)(error);
-            or_mend::<()>(Err(error), Mend::File(entry.path.clone(), Vec::new()), mends)?;
+            note_mend(error, Mend::File(entry.path.clone(), Vec::new()), mends)?;
         }
         if first != [0] {
             let advice = "the store does not need it: move it out of the data directory";
@@ -304,7 +325,7 @@ struct Tree {
     directory: PathBuf,
     /// In the order in which a read of one key looks into them.
     tables: Vec<CheckedTable>,
-    /// The readers of `tables`, each as a run of its own.
+    /// The readers of `tables`, in the same order. Each is wrapped in a run of its own.
     runs: Vec<Run>,
     /// Removed tables that the file system has kept under another name.
     leftovers: Vec<PathBuf>,
@@ -352,9 +373,11 @@ impl Tree {
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        for run in self.runs.chunks(1) {
-            let path = &run[0][0].table.path;
-            if let Some(found) = look_up(run, key, Limits::DEFAULT).map_err(table_error(path))? {
+        // The tables are searched one by one, so that an error names its file.
+        for (run, checked) in self.runs.iter().zip(&self.tables) {
+            let path = &checked.table.path;
+            let found = look_up(std::slice::from_ref(run), key, Limits::DEFAULT);
+            if let Some(found) = found.map_err(table_error(path))? {
                 return Ok((!found.key.is_tombstone()).then(|| Bytes::copy_from_slice(&found.value)));
             }
         }
@@ -366,7 +389,7 @@ impl Tree {
 struct CheckedTable {
     table: Table,
     level: u8,
-    /// The list of its blocks, if none is saved.
+    /// The checksums of its blocks, if the check has computed them. The repair saves them.
     new_checksums: Option<BlockChecksums>,
 }
 
@@ -375,25 +398,7 @@ impl CheckedTable {
     /// catalog.
     fn of(tree: &Path, listed: &ListedTable, must_be_sound: bool) -> Result<Self, KvError> {
         let path = tree.join(TABLES).join(listed.id.to_string());
-        let mut new_checksums = None;
-        // The *end* of a table is its metadata, its table of contents and its trailer. It is
-        // verified first, because lsm-tree allocates memory by a count in it before it compares a
-        // checksum, which can abort the process.
-        let has_own_end = match BlockChecksums::load(&path, listed.checksum) {
-            Some(saved) if !must_be_sound => saved.has_end_of(&path).map_err(unreadable(&path))?,
-            _ => match BlockChecksums::of_file(&path, listed.checksum) {
-                Ok(Some(checksums)) => {
-                    new_checksums = Some(checksums);
-                    true
-                }
-                Ok(None) if must_be_sound => false,
-                Err(error) if must_be_sound => return Err(unreadable(&path)(error)),
-                Ok(None) | Err(_) => has_trusted_end(&path, listed.checksum)?,
-            },
-        };
-        if !has_own_end {
-            return Err(damaged(&path, "its checksum does not match"));
-        }
+        let new_checksums = verify_table(&path, listed.checksum, must_be_sound)?;
         Ok(Self { table: open_table(&path, listed, false)?, level: listed.level, new_checksums })
     }
 
@@ -406,13 +411,39 @@ impl CheckedTable {
     }
 }
 
-/// Opens the tables of the tree of an original, in the order of its manifest.
+/// Opens the tables of the tree of an original (a preserved store), in the order of its manifest.
 pub fn open_tables(tree: &Path) -> Result<Vec<Table>, KvError> {
     let listed = match read_manifest(tree) {
         Ok(listed) => listed,
         Err(error) => spare_manifest::mend(tree).ok_or(error)?.tables,
     };
     listed.iter().map(|listed| Ok(CheckedTable::of(tree, listed, false)?.table)).collect()
+}
+
+/// Verifies the *end* of a table, which is its metadata, its table of contents and its trailer, or
+/// all of a table that `must_be_sound`. Returns the blocks' checksums if it has computed them.
+///
+/// This comes before the table is opened, because lsm-tree allocates memory by a count in the end
+/// before it compares a checksum, which can abort the process.
+fn verify_table(path: &Path, checksum: u128, must_be_sound: bool) -> Result<Option<BlockChecksums>, KvError> {
+    let mismatch = || damaged(path, "its checksum does not match");
+    if let Some(saved) = BlockChecksums::load(path, checksum)
+        && !must_be_sound
+    {
+        let has_own_end = saved.has_end_of(path).map_err(unreadable(path))?;
+        return if has_own_end { Ok(None) } else { Err(mismatch()) };
+    }
+
+    match BlockChecksums::of_file(path, checksum) {
+        Ok(Some(computed)) => Ok(Some(computed)),
+        Ok(None) if must_be_sound => Err(mismatch()),
+        Err(error) if must_be_sound => Err(unreadable(path)(error)),
+        // The table is damaged or unreadable somewhere, but its end may be intact.
+        Ok(None) | Err(_) => {
+            let has_own_end = has_trusted_end(path, checksum)?;
+            if has_own_end { Ok(None) } else { Err(mismatch()) }
+        }
+    }
 }
 
 /// Whether the end of a damaged table without a list of checksums can be read and trusted.

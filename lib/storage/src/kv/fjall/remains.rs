@@ -3,7 +3,9 @@
 //!
 //! The engine runs in a scratch directory, with copies of the small files and links to the large.
 //! A file that cannot be read becomes an empty one. A table that keeps the engine from opening is
-//! written anew there, from its sound blocks.
+//! written anew there from its sound blocks, or left out. The *manifest* of its tree, which lists
+//! the tables with their checksums, is changed to match. Then the opening is tried again, until it
+//! succeeds or no table is left to replace.
 
 use std::{
     collections::BTreeSet,
@@ -60,32 +62,36 @@ impl Remains {
         mirror(directory, scratch, &mut links).map_err(failed("copying", directory))?;
         restore_tables(scratch)?;
         // The path in `directory` for one in `scratch`, for the report.
-        let original = |path: &Path| path.strip_prefix(scratch).map(|name| directory.join(name)).ok();
+        let real_path = |path: &Path| path.strip_prefix(scratch).map(|name| directory.join(name)).ok();
         let mut tables = BTreeSet::new();
         let mut lost = Vec::new();
         let mut are_flushes = true;
         let mut engine = loop {
-            let (what, cause) = match open_with_metadata(scratch) {
+            let (damaged_path, cause) = match open_with_metadata(scratch) {
                 Ok(engine) => break engine,
                 Err(KvError::Damaged { what, cause }) => (PathBuf::from(what), cause),
                 Err(error) => return Err(error),
             };
 
-            // The error of a read does not name its table.
-            let broken = if is_table(&what) { vec![what.clone()] } else { broken_tables(&links, scratch) };
+            // The error of a read does not name its table, so then the checksums of all are tested.
+            let broken = if is_table(&damaged_path) {
+                vec![damaged_path.clone()]
+            } else {
+                broken_tables(&links, scratch)
+            };
 
-            let mut has_changed = false;
-            for (table, name) in broken.iter().filter_map(|table| Some((table, original(table)?))) {
+            let mut has_replaced_any = false;
+            for (table, name) in broken.iter().filter_map(|table| Some((table, real_path(table)?))) {
                 let Some(listed) = Listed::of(table) else { continue };
                 // A table that fails again after it was written anew is left out whole.
                 let keeps_blocks = keeps_blocks && !tables.contains(&name);
                 are_flushes &= listed.is_flush;
                 lost.extend(replace_table(table, listed, keeps_blocks)?.iter().flat_map(by_space));
                 tables.insert(name);
-                has_changed = true;
+                has_replaced_any = true;
             }
-            if !has_changed {
-                let what = original(&what).unwrap_or(what).display().to_string();
+            if !has_replaced_any {
+                let what = real_path(&damaged_path).unwrap_or(damaged_path).display().to_string();
                 return Err(KvError::Damaged { what, cause });
             }
         };
@@ -97,11 +103,11 @@ impl Remains {
 }
 
 impl FjallKv {
-    /// Takes over all value files of the damaged directory `original`. The ledger that lists them
+    /// Takes over all value files of the `damaged_directory`. The ledger that lists them
     /// (`value_set.rs`) may have been lost with a table.
-    fn adopt_values(&mut self, original: &Path) -> Result<(), KvError> {
+    fn adopt_values(&mut self, damaged_directory: &Path) -> Result<(), KvError> {
         let generation = self.state.tables().generation().clone();
-        let from = generation_path(original, self.format.live()).join(VALUES);
+        let from = generation_path(damaged_directory, self.format.live()).join(VALUES);
         if from.is_dir() {
             mirror(&from, generation.values().folder.path(), &mut Vec::new())
                 .map_err(failed("copying", &from))?;
@@ -125,7 +131,8 @@ fn open_with_metadata(directory: &Path) -> Result<FjallKv, KvError> {
     Ok(engine)
 }
 
-/// Copies the small files of a directory, and links the large ones. Adds the links to `links`.
+/// Copies the small files of a directory, and links the large ones: the tables and the value files.
+/// fjall's journals (`.jnl`) are left out. Adds the links to `links`.
 fn mirror(from: &Path, to: &Path, links: &mut Vec<PathBuf>) -> io::Result<()> {
     fs::create_dir_all(to)?;
     // What cannot be listed is left out. The opening reports it as missing if it needs it.
@@ -177,7 +184,7 @@ fn is_in_original(path: &Path, directory: &Path) -> bool {
 /// Writes a table anew, or removes it from its tree. Returns the keys that it may have lost.
 fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result<Vec<Span>, KvError> {
     let Listed { tree, version, manifest, id, checksum, .. } = listed;
-    let all = Span { start: Bytes::from_static(&[0]), end: None };
+    let all_keys = Span { start: Bytes::from_static(&[0]), end: None };
     let mut bytes = if keeps_blocks {
         read_whole(table, false).map_err(failed("reading", table))?.bytes
     } else {
@@ -186,7 +193,7 @@ fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result
 
     let remnant =
         inspect(&mut bytes, checksum, BlockChecksums::load(table, checksum).as_ref()).into_remnant();
-    let Entries { mut sound, mut lost } = remnant.entries(&bytes, all.clone());
+    let Entries { mut sound, mut lost } = remnant.entries(&bytes, all_keys.clone());
     // The file has the content of another table.
     if remnant.table_id(&bytes).is_some_and(|found| found != id) {
         sound.clear();
@@ -194,10 +201,10 @@ fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result
     // Untrusted blocks may be of another time. They are better than none, so they are kept, but all
     // keys are reported as lost.
     if sound.is_empty() || !remnant.is_trusted {
-        lost = vec![all];
+        lost = vec![all_keys];
     }
 
-    let changed = if sound.is_empty() {
+    let new_manifest = if sound.is_empty() {
         without_table(&manifest, id)
     } else {
         // The table is a link to the damaged file, which must not be overwritten.
@@ -205,7 +212,7 @@ fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result
         with_checksum(&manifest, checksum, write_table(table, id, sound)?)
     };
 
-    let manifest = changed.ok_or_else(|| damaged(tree, "expected a list of tables, found none"))?;
+    let manifest = new_manifest.ok_or_else(|| damaged(tree, "expected a list of tables, found none"))?;
     replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest))
         .and_then(|()| replace_file(&tree.join(format!("v{version}")), &manifest))
         .map_err(failed("writing", tree))?;
@@ -224,6 +231,8 @@ struct Listed<'a> {
 }
 
 impl<'a> Listed<'a> {
+    /// Looks a table up in the manifest, after mending that if it can be mended. `None` if the
+    /// manifest cannot be read, or does not list the table.
     fn of(table: &'a Path) -> Option<Self> {
         let tree = table.parent()?.parent()?;
         let id = table.file_name()?.to_str()?.parse().ok()?;

@@ -63,12 +63,15 @@ impl Manifest {
     /// newest.
     fn of(tree: PathBuf) -> Option<Self> {
         let read = |path: &Path| fs::read(path).ok();
-        let mut both = read_both(&tree, read).filter(|both| verify(both).is_some());
-        if both.is_none() && spare_manifest::mend(&tree).is_some() {
-            both = read(&tree.join(spare_manifest::SPARE));
-        }
-        let both = both?;
-        let verified = verify(&both)?;
+        let pointer_and_manifest = match read_both(&tree, read) {
+            Some(bytes) if verify(&bytes).is_some() => bytes,
+            _ => {
+                // `mend` writes nothing. It proves that the spare copy is of the newest version.
+                spare_manifest::mend(&tree)?;
+                read(&tree.join(spare_manifest::SPARE))?
+            }
+        };
+        let verified = verify(&pointer_and_manifest)?;
         Some(Self { tree, version: verified.version, bytes: verified.manifest.to_vec() })
     }
 
@@ -87,6 +90,7 @@ impl Manifest {
             return Ok(true);
         }
 
+        // The table cannot be corrected in place, so it is written again if no entry is lost.
         let remnant = inspection.into_remnant();
         let Entries { sound, lost } = remnant.entries(&content.bytes, Span::ALL);
         // Whether the sound blocks are known to be this table's.

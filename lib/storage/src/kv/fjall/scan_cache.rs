@@ -52,7 +52,19 @@ struct Inner {
     /// The size of all pages.
     bytes: usize,
     /// The number of lookups that have found no page since the cache became full.
-    uncached: usize,
+    misses_while_full: usize,
+}
+
+impl Inner {
+    fn is_full(&self) -> bool {
+        self.bytes >= BYTES_MAX
+    }
+
+    /// Whether the cache takes no new page. After enough misses a full cache takes one again, and
+    /// is cleared for it.
+    fn refuses_pages(&self) -> bool {
+        self.is_full() && self.misses_while_full < UNCACHED_SCANS_MAX
+    }
 }
 
 /// All entries from the start of the page up to its end, exclusive.
@@ -70,11 +82,10 @@ impl Page {
 /// The result of a lookup.
 enum Lookup {
     Page(Arc<Page>),
-    /// No page has the key. The next page starts at `next`, if there is one. `is_full` says that
-    /// the cache would not take a new page.
+    /// No page has the key. The next page starts at `next`, if there is one.
     Gap {
         next: Option<Bytes>,
-        is_full: bool,
+        refuses_pages: bool,
     },
 }
 
@@ -91,20 +102,20 @@ impl ScanCache {
         }
         let after = inner.pages.range::<Bytes, _>((Bound::Excluded(key), Bound::Unbounded)).next();
         let next = after.map(|(start, _)| start.clone());
-        let is_full = inner.bytes >= BYTES_MAX;
-        // After enough misses, a full cache asks for a page again, and `insert` then clears it.
-        inner.uncached += usize::from(is_full);
-        Lookup::Gap { next, is_full: is_full && inner.uncached < UNCACHED_SCANS_MAX }
+        if inner.is_full() {
+            inner.misses_while_full += 1;
+        }
+        Lookup::Gap { next, refuses_pages: inner.refuses_pages() }
     }
 
     /// Adds a page: all entries from `start` up to `end`, exclusive.
     fn insert(&self, start: Bytes, mut entries: Vec<Entry>, end: Bytes) {
         let mut inner = self.lock();
-        if inner.bytes >= BYTES_MAX {
-            if inner.uncached < UNCACHED_SCANS_MAX {
-                // Other scans have filled it since this one began.
-                return;
-            }
+        if inner.refuses_pages() {
+            // Other scans have filled it since this one began.
+            return;
+        }
+        if inner.is_full() {
             *inner = Inner::default();
         }
 
@@ -115,8 +126,9 @@ impl ScanCache {
             return;
         }
 
-        let merged = before.filter(|(_, page)| page.end == start && page.entries.len() < SMALL_PAGE_ENTRIES);
-        let (start, page) = match merged {
+        let small_neighbour =
+            before.filter(|(_, page)| page.end == start && page.entries.len() < SMALL_PAGE_ENTRIES);
+        let (start, page) = match small_neighbour {
             Some((first, page)) if entries.len() < SMALL_PAGE_ENTRIES => {
                 let mut merged = Vec::with_capacity(page.entries.len() + entries.len());
                 merged.extend_from_slice(&page.entries);
@@ -136,42 +148,38 @@ impl ScanCache {
 pub struct CachedScan<F, I> {
     pages: Arc<ScanCache>,
     read: F,
-    /// The part of the span from the start of the present source on.
-    left: Span,
+    /// The part of the span from the start of the present source on. It is set to `EMPTY` to end
+    /// the scan.
+    remaining: Span,
     source: Source<I>,
     /// How many more entries may be cached.
-    cacheable: usize,
+    cacheable_entries: usize,
 }
 
+/// Where a scan takes its next entries from. It goes from one page or gap to the next.
 enum Source<I> {
+    /// The next source has yet to be found.
     None,
     /// A page, with the index of its next entry.
-    Page {
-        page: Arc<Page>,
-        at: usize,
-    },
+    Page { page: Arc<Page>, at: usize },
     /// A gap between pages, up to `end`. What is read of it goes to `new_page`, if there is one.
-    Tables {
-        entries: I,
-        new_page: Option<NewPage>,
-        end: Option<Bytes>,
-    },
+    Tables { entries: I, new_page: Option<NewPage>, end: Option<Bytes> },
 }
 
 /// A new page. It is added to the cache when it is dropped.
 struct NewPage {
     pages: Arc<ScanCache>,
     start: Bytes,
-    read: Vec<Entry>,
+    entries: Vec<Entry>,
     /// The end of the gap, if all of it was read. Otherwise the page ends after the last entry.
     end: Option<Bytes>,
 }
 
 impl Drop for NewPage {
     fn drop(&mut self) {
-        let end = self.end.take().or_else(|| self.read.last().map(|(last, _)| successor(last)));
+        let end = self.end.take().or_else(|| self.entries.last().map(|(last, _)| successor(last)));
         if let Some(end) = end {
-            self.pages.insert(std::mem::take(&mut self.start), std::mem::take(&mut self.read), end);
+            self.pages.insert(std::mem::take(&mut self.start), std::mem::take(&mut self.entries), end);
         }
     }
 }
@@ -183,32 +191,34 @@ where
 {
     /// Starts a scan of a span.
     pub fn new(pages: Arc<ScanCache>, span: Span, read: F) -> Self {
-        Self { pages, read, left: span, source: Source::None, cacheable: SCAN_ENTRIES_MAX }
+        Self { pages, read, remaining: span, source: Source::None, cacheable_entries: SCAN_ENTRIES_MAX }
     }
 
     /// Finds the source of the next entries.
     fn find_source(&mut self) {
-        let start = self.left.start.clone();
+        let start = self.remaining.start.clone();
         self.source = match self.pages.lookup(&start) {
             Lookup::Page(page) => {
                 let at = page.entries.partition_point(|(key, _)| *key < start);
                 Source::Page { page, at }
             }
-            Lookup::Gap { next, is_full } => {
-                let end = match (next, &self.left.end) {
+            Lookup::Gap { next, refuses_pages } => {
+                // The gap ends at the next page or with the scan, whichever comes first. `None` is
+                // no bound.
+                let end = match (next, &self.remaining.end) {
                     (Some(next), Some(end)) => Some(next.min(end.clone())),
                     (next, end) => next.or_else(|| end.clone()),
                 };
                 let entries = (self.read)(Span { start: start.clone(), end: end.clone() });
                 let pages = Arc::clone(&self.pages);
-                let new_page = NewPage { pages, start, read: Vec::new(), end: None };
-                let is_cached = self.cacheable > 0 && !is_full;
+                let new_page = NewPage { pages, start, entries: Vec::new(), end: None };
+                let is_cached = self.cacheable_entries > 0 && !refuses_pages;
                 Source::Tables { entries, new_page: is_cached.then_some(new_page), end }
             }
         };
     }
 
-    /// The next entry of the source. After its last entry, `left` begins behind the source.
+    /// The next entry of the source. After its last entry, `remaining` begins behind the source.
     fn next_of_source(&mut self) -> Option<Result<Entry, KvError>> {
         match &mut self.source {
             Source::None => None,
@@ -216,26 +226,26 @@ where
                 let entry = page.entries.get(*at).cloned();
                 *at += 1;
                 if entry.is_none() {
-                    self.left.start = page.end.clone();
+                    self.remaining.start = page.end.clone();
                 }
                 entry.map(Ok)
             }
             Source::Tables { entries, new_page, end } => match entries.next() {
                 Some(Ok(entry)) => {
                     if let Some(page) = new_page {
-                        page.read.push(entry.clone());
-                        self.cacheable -= 1;
-                        if self.cacheable == 0 {
+                        page.entries.push(entry.clone());
+                        self.cacheable_entries -= 1;
+                        if self.cacheable_entries == 0 {
                             // The scan is too long to be cached. An empty page adds nothing when it
                             // is dropped.
-                            page.read = Vec::new();
+                            page.entries = Vec::new();
                             *new_page = None;
                         }
                     }
                     Some(Ok(entry))
                 }
                 Some(Err(error)) => {
-                    self.left = EMPTY;
+                    self.remaining = EMPTY;
                     Some(Err(error))
                 }
                 None => {
@@ -243,8 +253,8 @@ where
                         page.end = end.clone();
                     }
                     match end.take() {
-                        Some(end) => self.left.start = end,
-                        None => self.left = EMPTY,
+                        Some(end) => self.remaining.start = end,
+                        None => self.remaining = EMPTY,
                     }
                     None
                 }
@@ -261,15 +271,15 @@ where
     type Item = Result<Entry, KvError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        while !self.left.is_empty() {
+        while !self.remaining.is_empty() {
             match self.next_of_source() {
-                Some(Ok((key, _))) if self.left.end.as_ref().is_some_and(|end| key >= *end) => {
-                    self.left = EMPTY;
+                Some(Ok((key, _))) if self.remaining.end.as_ref().is_some_and(|end| key >= *end) => {
+                    self.remaining = EMPTY;
                 }
                 Some(found) => return Some(found),
                 None => {
                     self.source = Source::None;
-                    if !self.left.is_empty() {
+                    if !self.remaining.is_empty() {
                         self.find_source();
                     }
                 }

@@ -55,13 +55,21 @@ pub struct Scrubbed {
     pub has_skipped_values: bool,
 }
 
-/// The bytes of a value in its file.
+/// The bytes of a value in its file. Tails are ordered by file, and then by offset.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Tail {
     file: u64,
     offset: u64,
     bytes: u32,
     checksum: u32,
+}
+
+/// What the walk of a round has found.
+struct Collected {
+    /// The tails that the round checks.
+    tails: BTreeSet<Tail>,
+    /// The number of all pointers that the walk has seen.
+    pointers: usize,
 }
 
 /// A callback that gets the result so far. It may pause, and returns whether to go on.
@@ -157,50 +165,67 @@ impl Pass<'_> {
         let generation = Arc::clone(self.state.tables().generation());
         let memory = generation.table_bytes().max(generation.format().limits().pinned_bytes / 2);
         let mut tails_max = (memory / BYTES_PER_TAIL).max(1) as usize;
-        // Each round collects the lowest tails behind this one, as many as fit into the memory.
-        // `None` is less than any tail.
-        let mut after = None;
         drop(generation);
+        // Each round checks the lowest tails behind this one, as many as fit into the memory.
+        let mut last_checked = None;
 
         loop {
             let walked = Arc::downgrade(self.state.tables().generation());
-            let mut tails = BTreeSet::new();
-            let mut pointers = 0;
-            self.walk(|_, _, _, stored| {
-                pointers += usize::from(stored.tail.is_some());
-                for tail in tails_of(&stored).filter(|tail| is_wanted(tail.file) && Some(*tail) > after) {
-                    let is_among_lowest =
-                        tails.len() < tails_max || tails.last().is_some_and(|last| tail < *last);
-                    if is_among_lowest {
-                        tails.insert(tail);
-                    }
-                    if tails.len() > tails_max {
-                        tails.pop_last();
-                    }
-                }
-            })?;
-
+            let Collected { tails, pointers } = self.collect_tails(&is_wanted, last_checked, tails_max)?;
             let damaged = self.check_tails(&Vec::from_iter(tails.iter().copied()), &walked)?;
             // The generation has changed since the walk, so this round is repeated.
-            if !is_of(&self.state.tables(), &walked) && !self.is_ended {
+            if !is_of_generation(&self.state.tables(), &walked) && !self.is_ended {
                 continue;
             }
-            // The tails were collected without their keys, which a second walk finds.
             if !damaged.is_empty() {
-                self.walk(|tables, space, key, stored| {
-                    if tails_of(&stored).any(|tail| damaged.contains(&tail)) {
-                        // The read notes the entry.
-                        let _ = tables.value(space, key, stored);
-                    }
-                })?;
+                self.note_entries_of(&damaged)?;
             }
 
-            if tails.len() < tails_max || self.is_ended {
+            let is_last_round = tails.len() < tails_max;
+            if is_last_round || self.is_ended {
                 return Ok(());
             }
-            after = tails.last().copied();
+            last_checked = tails.last().copied();
             tails_max = tails_max.max(pointers / WALKS_MAX);
         }
+    }
+
+    /// Walks all pointers, and collects the lowest `tails_max` tails in the wanted files that are
+    /// behind `last_checked`.
+    fn collect_tails(
+        &mut self,
+        is_wanted: &impl Fn(u64) -> bool,
+        last_checked: Option<Tail>,
+        tails_max: usize,
+    ) -> Result<Collected, KvError> {
+        let is_unchecked = |tail: &Tail| last_checked.is_none_or(|last| *tail > last);
+        let mut tails: BTreeSet<Tail> = BTreeSet::new();
+        let mut pointers = 0;
+        self.walk(|_, _, _, stored| {
+            pointers += usize::from(stored.tail.is_some());
+            for tail in tails_of(&stored).filter(|tail| is_wanted(tail.file) && is_unchecked(tail)) {
+                let is_among_lowest =
+                    tails.len() < tails_max || tails.last().is_some_and(|last| tail < *last);
+                if is_among_lowest {
+                    tails.insert(tail);
+                }
+                if tails.len() > tails_max {
+                    tails.pop_last();
+                }
+            }
+        })?;
+        Ok(Collected { tails, pointers })
+    }
+
+    /// Notes the entries that point to these tails as damaged. The tails were collected without
+    /// their keys, so this takes another walk.
+    fn note_entries_of(&mut self, damaged: &BTreeSet<Tail>) -> Result<(), KvError> {
+        self.walk(|tables, space, key, stored| {
+            if tails_of(&stored).any(|tail| damaged.contains(&tail)) {
+                // The read notes the entry.
+                let _ = tables.value(space, key, stored);
+            }
+        })
     }
 
     /// Visits the entries that may have pointers. It ends early at a damaged table, which the next
@@ -215,6 +240,7 @@ impl Pass<'_> {
                 entries += 1;
                 Ok(entries < STEP_ENTRIES)
             };
+            // `true` says that the walk is done. Without value files it has nothing to find.
             let advanced =
                 if tables.files().is_empty() { Ok(true) } else { cursor.advance(&tables, visit_entry) };
             let is_done = match advanced {
@@ -248,7 +274,7 @@ impl Pass<'_> {
             tails = rest;
 
             let tables = self.state.tables();
-            if !tables.files().contains_key(&file) || !is_of(&tables, walked) {
+            if !tables.files().contains_key(&file) || !is_of_generation(&tables, walked) {
                 continue;
             }
             let folder = &tables.generation().values().folder;
@@ -295,7 +321,7 @@ impl Tail {
 }
 
 /// Whether the tables are of this generation. Another one has other files with the same numbers.
-fn is_of(tables: &Tables, generation: &Weak<Generation>) -> bool {
+fn is_of_generation(tables: &Tables, generation: &Weak<Generation>) -> bool {
     Arc::as_ptr(tables.generation()) == generation.as_ptr()
 }
 

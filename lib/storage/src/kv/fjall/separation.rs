@@ -33,7 +33,7 @@
 //! Reading a large value that is not in a memtable takes a system call, or two. Its bytes are
 //! cached by the operating system, not by the engine. Each value file costs a flush two syncs.
 
-use std::collections::BTreeSet;
+use std::{cell::OnceCell, collections::BTreeSet};
 
 use bytes::Bytes;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -79,43 +79,44 @@ pub fn flush(
         victims,
         writers: vec![Writer::new(&values.folder, values.next_number()?)],
         past_bytes: 0,
-        written: FxHashMap::default(),
-        logged: FxHashSet::default(),
-        read: values.read_tails.take(),
-        replaced: [None, None],
+        placed_tails: FxHashMap::default(),
+        log_keys: FxHashSet::default(),
+        read_tails: values.read_tails.take(),
+        replaced_tails: OnceCell::new(),
+        deleted_tails: OnceCell::new(),
     };
 
     separator.separate(generation.format().layout(), &mut writes)?;
     for writer in &mut separator.writers {
         writer.sync()?;
     }
-    // The new files are durable, and enter the ledger (`value_set.rs`) before a table points to
-    // them.
-    let written = Vec::from_iter(separator.writers.into_iter().filter_map(Writer::keep));
-    for file in &written {
+    // The new files are durable. They enter the ledger, which lists the value files
+    // (`value_set.rs`), before a table points to them.
+    let new_files = Vec::from_iter(separator.writers.into_iter().filter_map(Writer::keep));
+    for file in &new_files {
         values.ledger().add(file.number, file.bytes);
     }
 
     let effect = tables.effect(&writes);
     let ledger = is_last.then(|| values.ledger().encode(effect.released));
-    let before = generation.newest();
+    let newest_before = generation.newest();
     let result = generation.flush(writes, effect.growth, is_last, ledger.as_deref());
     if result.is_ok() {
         values.ledger().mark_durable(effect.released);
         return result;
     }
 
-    for file in &written {
-        values.ledger().note_failure(file.number, before);
+    for file in &new_files {
+        values.ledger().note_failure(file.number, newest_before);
     }
-    if generation.is_settled_at(before) {
+    if generation.is_settled_at(newest_before) {
         // The flush has failed for good, so its files go. Otherwise each attempt on a full disk
         // would leave another one.
-        values.ledger().discard_failed(before);
+        values.ledger().discard_failed(newest_before);
         let _ = values.remove_obsolete(usize::MAX);
     } else {
         // A crash may still bring the table back. The files are left to a later attempt, or a scan.
-        values.ledger().released_bytes += written.iter().map(|file| file.bytes).sum::<u64>();
+        values.ledger().released_bytes += new_files.iter().map(|file| file.bytes).sum::<u64>();
     }
     result
 }
@@ -141,14 +142,16 @@ struct Separator<'a> {
     /// The stored bytes of the tails of `Past` that this flush has written again.
     past_bytes: u64,
     /// The tails that this flush has given a place, each with its bytes for a comparison.
-    written: FxHashMap<TailName, (Bytes, Pointer)>,
+    placed_tails: FxHashMap<TailName, (Bytes, Pointer)>,
     /// The places of the tails that the store has just read (`read_tails.rs`).
-    read: FxHashMap<TailName, Pointer>,
+    read_tails: FxHashMap<TailName, Pointer>,
     /// The memtable's keys of `Log`.
-    logged: FxHashSet<TailName>,
-    /// The tails of the entries of `Current` that the memtable replaces, once they are looked up.
-    /// Index 0 has all of them, and index 1 only those of the entries that it deletes.
-    replaced: [Option<FxHashMap<TailName, Pointer>>; 2],
+    log_keys: FxHashSet<TailName>,
+    /// The tails of the entries of `Current` that the memtable replaces or deletes. They are looked
+    /// up when they are first needed.
+    replaced_tails: OnceCell<FxHashMap<TailName, Pointer>>,
+    /// As `replaced_tails`, but only for the entries that it deletes.
+    deleted_tails: OnceCell<FxHashMap<TailName, Pointer>>,
 }
 
 impl Separator<'_> {
@@ -158,9 +161,9 @@ impl Separator<'_> {
         // neighbouring keys have the most similar values.
         let (log, rest) = writes.split_at_mut(writes.partition_point(|write| write.space == Space::Log));
         if rest.iter().flat_map(|write| &write.value).any(|value| value.len() >= TAIL_BYTES_MIN) {
-            self.written.reserve(rest.len());
-            self.logged.reserve(log.len());
-            self.logged.extend(log.iter().filter_map(|write| TailName::try_from(&write.key[..]).ok()));
+            self.placed_tails.reserve(rest.len());
+            self.log_keys.reserve(log.len());
+            self.log_keys.extend(log.iter().filter_map(|write| TailName::try_from(&write.key[..]).ok()));
         }
 
         let mut entries = Arena::default();
@@ -190,57 +193,66 @@ impl Separator<'_> {
         tail: Bytes,
     ) -> Result<Pointer, KvError> {
         // Most entries with one name share their memory, which then need not be read.
-        let is_same = |written: &Bytes| std::ptr::eq(&written[..], &tail[..]) || *written == tail;
-        if let Some((_, pointer)) = self.written.get(&name).filter(|(written, _)| is_same(written)) {
+        let is_same = |placed: &Bytes| std::ptr::eq(&placed[..], &tail[..]) || *placed == tail;
+        if let Some((_, pointer)) = self.placed_tails.get(&name).filter(|(placed, _)| is_same(placed)) {
             return Ok(*pointer);
         }
 
-        let read = if space == Space::Past { self.read.get(&name).copied() } else { None };
-        // A copy that the tables point to already. It is used only if its bytes are the same.
-        let candidate = match space {
-            _ if read.is_some() => read,
-            // An entry of `Log` in the memtable hides the one in the tables.
-            Space::Current if !self.logged.contains(&name) => {
-                self.stored(Space::Log, &name).and_then(|stored| stored.tail)
-            }
-            Space::Past => self.replaced(layout, tail.len() < REPLACED_BYTES_MIN).get(&name).copied(),
-            _ => None,
-        };
-
-        let is_usable = |pointer: &Pointer| {
-            let copy = || self.tables.whole(Stored { head: Bytes::new(), tail: Some(*pointer) });
-            // A tail that was just read is known to be sound, so its checksum is enough.
-            let is_verified = read.is_some() && is_plain_copy(&pointer.tail, &tail);
-            !self.victims.contains(&pointer.file) && (is_verified || copy().is_ok_and(|copy| copy == tail))
-        };
-        let pointer = match candidate.filter(is_usable) {
+        let pointer = match self.find_copy(layout, space, name, &tail) {
             Some(pointer) => pointer,
             None => self.append(space, &tail)?,
         };
-        self.written.insert(name, (tail, pointer));
+        self.placed_tails.insert(name, (tail, pointer));
         Ok(pointer)
     }
 
+    /// A copy of a tail that the tables point to already, outside the files `victims`.
+    fn find_copy(&self, layout: Layout, space: Space, name: TailName, tail: &Bytes) -> Option<Pointer> {
+        let stays = |pointer: Pointer| !self.victims.contains(&pointer.file);
+        if space == Space::Past
+            && let Some(&pointer) = self.read_tails.get(&name)
+        {
+            // A tail that was just read is known to be sound, so its checksum is enough.
+            let is_usable =
+                stays(pointer) && (is_plain_copy(&pointer.tail, tail) || self.points_to(pointer, tail));
+            return is_usable.then_some(pointer);
+        }
+
+        let pointer = match space {
+            // An entry of `Log` in the memtable hides the one in the tables.
+            Space::Current if !self.log_keys.contains(&name) => self.stored(Space::Log, &name)?.tail?,
+            Space::Past => *self.superseded_tails(layout, tail.len()).get(&name)?,
+            _ => return None,
+        };
+        (stays(pointer) && self.points_to(pointer, tail)).then_some(pointer)
+    }
+
+    /// Whether the bytes at `pointer` can be read, and equal `tail`.
+    fn points_to(&self, pointer: Pointer, tail: &Bytes) -> bool {
+        let copy = self.tables.whole(Stored { head: Bytes::new(), tail: Some(pointer) });
+        copy.is_ok_and(|copy| copy == *tail)
+    }
+
+    /// Writes a tail to one of the new value files.
     fn append(&mut self, space: Space, tail: &[u8]) -> Result<Pointer, KvError> {
         let generation = self.tables.generation();
         let is_apart = space == Space::Past && !is_small(self.past_bytes, generation.table_bytes());
         if is_apart && self.writers.len() == 1 {
             self.writers.push(Writer::new(&generation.values().folder, generation.values().next_number()?));
         }
-        let pointer = self.writers[usize::from(is_apart)].append(tail)?;
+        let writer = if is_apart { &mut self.writers[1] } else { &mut self.writers[0] };
+        let pointer = writer.append(tail)?;
         if space == Space::Past {
             self.past_bytes += u64::from(pointer.tail.stored_bytes);
         }
         Ok(pointer)
     }
 
-    /// The tails of the entries of `Current` that the memtable replaces, or with `only_deleted` of
-    /// those that it deletes. They are looked up at the first call.
-    fn replaced(&mut self, layout: Layout, only_deleted: bool) -> &FxHashMap<TailName, Pointer> {
-        let index = usize::from(only_deleted);
-        let replaced =
-            self.replaced[index].take().unwrap_or_else(|| self.find_replaced(layout, only_deleted));
-        self.replaced[index].insert(replaced)
+    /// The tails of `Current` among which a tail of `Past` with this length looks for its copy.
+    fn superseded_tails(&self, layout: Layout, tail_bytes: usize) -> &FxHashMap<TailName, Pointer> {
+        let only_deleted = tail_bytes < REPLACED_BYTES_MIN;
+        let tails = if only_deleted { &self.deleted_tails } else { &self.replaced_tails };
+        tails.get_or_init(|| self.find_replaced(layout, only_deleted))
     }
 
     fn find_replaced(&self, layout: Layout, only_deleted: bool) -> FxHashMap<TailName, Pointer> {

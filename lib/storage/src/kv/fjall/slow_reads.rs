@@ -3,6 +3,10 @@
 //!
 //! Reading ahead adds a third to the CPU time of a change whose key is in memory. So it must not
 //! begin for reads that have only waited for a core, nor for the few keys that the caches lack.
+//!
+//! The writer may wait for an eighth of its time. Waits beyond that add up to an *excess*, and
+//! 16 ms of excess lead to the *verdict* that reads are slow. For example, a writer that waits for
+//! half of its time gains 3 ms of excess in every 8 ms, and gets the verdict after about 43 ms.
 
 use std::{
     cell::Cell,
@@ -35,9 +39,10 @@ impl SlowReads {
     /// Counts a read that [`has_waited_for_disk`].
     pub fn add(&mut self, began: Instant, ended: Instant) {
         let wait = WAIT_MAX.min(ended - began);
-        let pause = began - self.last_ended.unwrap_or(began);
+        let since_last = began - self.last_ended.unwrap_or(began);
         self.last_ended = Some(ended);
-        self.excess = (self.excess + wait).saturating_sub((pause + wait) / WAITING_FRACTION);
+        let allowed_wait = (since_last + wait) / WAITING_FRACTION;
+        self.excess = (self.excess + wait).saturating_sub(allowed_wait);
         if self.excess >= EXCESS_MAX {
             self.excess = Duration::ZERO;
             self.until = Some(ended + VERDICT_TIME);

@@ -45,6 +45,7 @@ impl FjallSnapshot {
     /// Looks for a key in the memtables.
     pub fn look_up(&self, space: Space, key: &[u8]) -> Lookup<&Arc<Tables>> {
         let flushing = || self.flushing.as_ref().and_then(|memtable| memtable.get(space, key));
+        // If neither memtable knows the key, the `Err` has the tables to look into (`Lookup`).
         self.memtable.get(space, key).or_else(flushing).cloned().ok_or(&self.tables)
     }
 
@@ -58,7 +59,7 @@ impl FjallSnapshot {
         let has_pointers = self.tables.has_pointers(space);
         let tables = Arc::clone(&self.tables);
         let entries = self.stored_entries(space, span, direction, has_pointers);
-        entries.map(move |entry| whole(&tables, space, has_pointers, entry))
+        entries.map(move |entry| with_whole_value(&tables, space, has_pointers, entry))
     }
 
     /// A scan without the tails that are in value files.
@@ -85,7 +86,7 @@ impl FjallSnapshot {
         let tables = Arc::clone(&self.tables);
         let beneath = self.tables.scan(space, span.clone(), Direction::Forward);
         let entries = self.with_changes(beneath, space, span, Direction::Forward, has_pointers);
-        entries.map(move |entry| whole(&tables, space, has_pointers, entry))
+        entries.map(move |entry| with_whole_value(&tables, space, has_pointers, entry))
     }
 
     /// A scan of entries in the form that the tables have.
@@ -118,10 +119,11 @@ impl FjallSnapshot {
     where
         I: Iterator<Item = Result<Entry, KvError>>,
     {
-        let stored = move |(key, value): (Bytes, Option<Bytes>)| {
+        let to_stored_form = move |(key, value): (Bytes, Option<Bytes>)| {
             (key, if has_pointers { value.map(escape) } else { value })
         };
-        let changes = |memtable: &Memtable| memtable.changes(space, span.clone(), direction).map(stored);
+        let changes =
+            |memtable: &Memtable| memtable.changes(space, span.clone(), direction).map(to_stored_form);
         let flushing = self.flushing.as_ref().map(changes).into_iter().flatten();
         merged(merged(tables, flushing, direction), changes(&self.memtable), direction)
     }
@@ -159,17 +161,17 @@ pub fn stored(tables: &Tables, space: Space, key: &[u8]) -> Result<Option<Stored
     tables.get(space, key)?.map(|entry| decode(tables.has_pointers(space), entry)).transpose()
 }
 
-/// Turns a stored entry into its whole value. A list passes every entry through here, so a plain
-/// one is not taken apart. Only pointers and escaped values begin like a value that needs an
-/// escape.
+/// Turns a stored entry into its whole value. Every entry of a list passes through here, so a
+/// plain one is not taken apart.
 #[inline]
-fn whole(
+fn with_whole_value(
     tables: &Tables,
     space: Space,
     has_pointers: bool,
     entry: Result<Entry, KvError>,
 ) -> Result<Entry, KvError> {
     match entry {
+        // `needs_escape` tests for the first byte that pointers and escaped values have.
         Ok((key, entry)) if has_pointers && needs_escape(&entry) => {
             tables.value(space, &key, Stored::decode(entry)?).map(|value| (key, value))
         }

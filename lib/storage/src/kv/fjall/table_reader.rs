@@ -1,6 +1,10 @@
 //! Reads the blocks of a table, and verifies that each is in its place (`block_checksums.rs`).
 //! lsm-tree's own reads cannot do that, so only its merges read the content.
 //!
+//! For that, each table has a *list* of the offsets and checksums of its blocks, in a small file.
+//! If the list is missing, the reader makes it anew from the whole table. If the table turns out to
+//! be damaged, it gets only a *remnant*, which lists the blocks that can still be trusted.
+//!
 //! # Filters and indexes
 //! Every lookup in a table needs both. Each is one block of up to a megabyte, and the cache of
 //! blocks drops it like any other, or refuses it because the cache has a small part for each core.
@@ -305,7 +309,9 @@ impl TableReader {
 
     /// The blocks that may be served. Without a list, this reads the whole table.
     fn trusted(&self) -> io::Result<&BlockChecksums> {
-        if let Some(known) = self.checksums.get().or(self.remnant.get()).or_else(|| self.checksums()) {
+        let in_memory = self.checksums.get().or(self.remnant.get());
+        // The method `checksums` tries to load the list from its file.
+        if let Some(known) = in_memory.or_else(|| self.checksums()) {
             return Ok(known);
         }
         let mut bytes = read_whole(&self.table.path, false)?.bytes;
@@ -318,6 +324,7 @@ impl TableReader {
         })
     }
 
+    /// The open file, from the table's own slot if it has one, or else from lsm-tree's cache.
     fn file(&self) -> io::Result<Arc<File>> {
         let own = self.pinned.get().and_then(|pinned| pinned.file.as_ref());
         let open = match own {
@@ -344,7 +351,8 @@ impl TableReader {
 
     /// Pins the table, if all pinned blocks then fit into the limit. `None` if it is not pinned.
     fn pin(&self, limits: Limits) -> Result<Option<&Pinned>> {
-        if self.claim(limits) {
+        let has_claimed = self.claim(limits);
+        if has_claimed {
             let pinned = self.read_pinned(limits).inspect_err(|_| self.is_claimed.store(false, Relaxed))?;
             self.shared.pinned_bytes.fetch_add(self.pinned_bytes(), Relaxed);
             self.pinned.get_or_init(|| pinned);
@@ -369,7 +377,9 @@ impl TableReader {
         let index = IndexBlock::new(self.read_block(self.table.regions.tli, BlockType::Index)?);
         let one_more = |files| (files < limits.table_files).then_some(files + 1);
         let mut file = None;
-        if self.shared.pinned_files.try_update(Relaxed, Relaxed, one_more).is_ok() {
+        let may_keep_file = self.shared.pinned_files.try_update(Relaxed, Relaxed, one_more).is_ok();
+        if may_keep_file {
+            // If the file is open, it moves from lsm-tree's cache of files to the table's own slot.
             file = Some(Mutex::new(self.shared.files.access_for_table(&self.global_id())));
             self.shared.files.remove_for_table(&self.global_id());
         }
@@ -381,7 +391,8 @@ impl TableReader {
         let Shared { cache, pinned_bytes, partitions, .. } = &*self.shared;
         let half = limits.pinned_bytes / 2;
         let has_room = partitions.get().is_some() || pinned_bytes.load(Relaxed) <= half;
-        if self.table.regions.index.is_none() || half <= cache.capacity() || !has_room {
+        let is_partitioned = self.table.regions.index.is_some();
+        if !is_partitioned || half <= cache.capacity() || !has_room {
             return cache;
         }
         partitions.get_or_init(|| {

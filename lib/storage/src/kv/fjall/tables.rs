@@ -1,6 +1,9 @@
 //! The SSTables of a *version*, which is the set of tables between two flushes or merges, and the
 //! reads of their entries.
 //!
+//! All spaces share these tables. So a key in a table begins with one byte, the number of its
+//! space, which the reads here add and remove.
+//!
 //! A large value has only its *head* in a table, with a *pointer* to its *tail* in a value file
 //! (`separation.rs`). The *ledger* lists the value files (`value_set.rs`). An *original* is a
 //! generation that is preserved after damage (`originals.rs`).
@@ -82,8 +85,8 @@ pub struct Effect {
 impl Tables {
     /// The current tables of `generation`.
     pub fn of(generation: &Arc<Generation>) -> Arc<Self> {
-        // The lock is taken first, so that none of these files is removed as a leftover before it
-        // is registered.
+        // The generation's `readers` list the numbers of the tables that are in use. Their lock is
+        // taken first, so that none of these files is removed as a leftover before it is listed.
         let mut readers = generation.readers();
         let tree = generation.tree();
         // A file is listed before a table points to it, and until none does. So the version is read
@@ -142,6 +145,7 @@ impl Tables {
     /// See [`Kv::next_block`](super::Kv::next_block).
     pub fn next_block(&self, space: Space, key: &[u8]) -> Option<Bytes> {
         let key = prefixed(space, key);
+        // The next key after `key` at which a block of this table begins or has ended.
         let boundary = |table: &Arc<TableReader>| {
             if *key < *table.first_key() {
                 return Bytes::copy_from_slice(table.first_key());
@@ -235,9 +239,11 @@ impl Tables {
     /// Whether another entry points to the tail of a replaced one after the sorted `writes`.
     fn stays_shared(&self, space: Space, key: &Bytes, stored: &Stored, writes: &[Write]) -> bool {
         let Some(tail) = stored.tail else { return false };
+        // The store's function `layout` finds in a head where the other entries with its tail are.
         let Some(layout) = self.generation.format().layout() else { return false };
         let Some(split) = layout(space, key, &stored.head) else { return false };
 
+        // Whether the entry of a key points to that tail after the writes.
         let points_to_it = |space, key: &[u8]| {
             let entry = match writes.binary_search_by_key(&(space, key), |write| (write.space, &write.key)) {
                 Ok(at) => writes[at].value.clone(),
@@ -317,6 +323,7 @@ impl Tables {
 
     /// Reads a value without retries.
     fn get_without_retries(&self, space: Space, key: &[u8]) -> lsm_tree::Result<Option<Bytes>> {
+        // A short key gets the number of its space on the stack, and a long one on the heap.
         let mut short = [0; SHORT_KEY_BYTES + 1];
         let long;
         let key = match short.get_mut(..=key.len()) {
@@ -370,7 +377,7 @@ impl Tables {
     pub fn scan(self: &Arc<Self>, space: Space, span: Span, direction: Direction) -> Scan {
         let tables = Arc::clone(self);
         let mut scan =
-            Scan { found: None, space, span, direction, last: None, retries: Retries::default(), tables };
+            Scan { merged: None, space, span, direction, last: None, retries: Retries::default(), tables };
         scan.seek();
         scan
     }
@@ -379,7 +386,7 @@ impl Tables {
 /// A scan. It ends after an error.
 pub struct Scan {
     /// `None` once it has ended.
-    found: Option<MergedScan>,
+    merged: Option<MergedScan>,
     space: Space,
     span: Span,
     direction: Direction,
@@ -400,7 +407,7 @@ impl Scan {
             (Some(last), Direction::Backward) => span.end = Some(last.clone()),
         }
         if span.is_empty() {
-            self.found = None;
+            self.merged = None;
             return;
         }
 
@@ -409,7 +416,7 @@ impl Scan {
             Some(end) => prefixed(self.space, end),
             None => Bytes::copy_from_slice(&[self.space as u8 + 1]),
         };
-        self.found = Some(MergedScan::new(&self.tables.runs, start..end, self.direction));
+        self.merged = Some(MergedScan::new(&self.tables.runs, start..end, self.direction));
     }
 }
 
@@ -418,7 +425,7 @@ impl Iterator for Scan {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            match self.found.as_mut()?.advance().transpose() {
+            match self.merged.as_mut()?.advance().transpose() {
                 Some(Ok((mut key, value))) => {
                     // Drops the number of the space.
                     key.advance(1);
@@ -427,12 +434,12 @@ impl Iterator for Scan {
                 }
                 Some(Err(error)) if should_retry(&mut self.retries, &error) => self.seek(),
                 Some(Err(error)) => {
-                    self.found = None;
+                    self.merged = None;
                     let near = self.last.as_ref().unwrap_or(&self.span.start);
                     return Some(Err(self.tables.generation.read_error(self.space, near, error)));
                 }
                 None => {
-                    self.found = None;
+                    self.merged = None;
                     return None;
                 }
             }

@@ -7,7 +7,8 @@
 //!
 //! A base that fits badly makes every later tail longer, and a new one costs its own length once.
 //! As in the ski rental problem, the base is therefore replaced when the tails that use it would be
-//! longer together than it is.
+//! longer together than it is. For example, a base that is stored in 1,000 bytes serves ten tails
+//! that are stored in 100 bytes each.
 
 use lz4_flex::block;
 
@@ -54,32 +55,33 @@ impl Compressor {
             return (Form::Alone, tail);
         }
 
-        // The count is reset here, and set again on each path on which this tail gains nothing.
-        let failures = std::mem::take(&mut self.failures) + 1;
-        if failures > FAILURES_MAX && !failures.is_multiple_of(FAILURES_MAX) {
-            self.failures = failures;
+        // The tail counts as a failure until it is compressed.
+        self.failures += 1;
+        let is_skipped = self.failures > FAILURES_MAX && !self.failures.is_multiple_of(FAILURES_MAX);
+        if is_skipped {
             return (Form::Alone, tail);
         }
+
         self.output.resize(block::get_maximum_output_size(tail.len()).max(self.output.len()), 0);
         if let Some(bytes) = self.compress_with_base(tail) {
+            self.failures = 0;
             self.spent_bytes += bytes;
             return (Form::WithBase, &self.output[..bytes]);
         }
 
-        let pays = |bytes: &usize| *bytes < tail.len() - tail.len() / SAVED_FRACTION_MIN;
-        match block::compress_into(tail, &mut self.output).ok().filter(pays) {
-            None => {
-                self.failures = failures;
-                (Form::Alone, tail)
-            }
-            Some(bytes) if tail.len() > BASE_BYTES_MAX => (Form::Alone, &self.output[..bytes]),
-            Some(bytes) => {
-                tail.clone_into(&mut self.base);
-                self.base_stored_bytes = bytes;
-                self.spent_bytes = 0;
-                (Form::Base, &self.output[..bytes])
-            }
+        let saves_enough = |bytes: &usize| *bytes < tail.len() - tail.len() / SAVED_FRACTION_MIN;
+        let Some(bytes) = block::compress_into(tail, &mut self.output).ok().filter(saves_enough) else {
+            return (Form::Alone, tail);
+        };
+        self.failures = 0;
+        if tail.len() > BASE_BYTES_MAX {
+            return (Form::Alone, &self.output[..bytes]);
         }
+
+        tail.clone_into(&mut self.base);
+        self.base_stored_bytes = bytes;
+        self.spent_bytes = 0;
+        (Form::Base, &self.output[..bytes])
     }
 
     /// Compresses a tail with the base, and returns the length of the output if the base is worth a

@@ -3,6 +3,9 @@
 //! They visit millions of entries and keep hardly any. An ordinary scan (`merged_scan.rs`)
 //! allocates each key, and displaces the blocks that clients need from the cache. A walk merges the
 //! entries in their blocks, and reads many blocks at once.
+//!
+//! A `Walk` merges several runs of sorted tables. Each `Run` is a cursor with four levels: a table,
+//! a *piece* of it that one read has fetched, a block of that piece, and an entry of that block.
 
 use std::{io, ops::Range, os::unix::fs::FileExt as _, sync::Arc};
 
@@ -72,6 +75,7 @@ impl<'t> Walk<'t> {
             }
             walk.runs.push(run);
         }
+        // The sort is stable, so the newest of several runs with one key comes first.
         walk.order.sort_by_key(|run| &walk.runs[*run].key);
         Ok(walk)
     }
@@ -80,25 +84,30 @@ impl<'t> Walk<'t> {
     pub fn advance(&mut self) -> Result<Option<Bytes>> {
         while let Some(&first) = self.order.first() {
             let run = &mut self.runs[first];
-            // An entry with the key `self.key` is skipped: it was handled already, or is an older
-            // one.
+            // A run stays at the entry that is returned. The next call finds `self.key` there and
+            // moves on, as it does for the older entries of that key in other runs.
             if run.key != self.key {
                 self.key.clone_from(&run.key);
                 if let Some(place) = run.value.clone() {
                     return Ok(Some(run.block.slice(place)));
                 }
             }
-            if !run.advance()? {
+            if run.advance()? {
+                self.reorder_first();
+            } else {
                 self.order.remove(0);
-                continue;
             }
-            // The run is moved to its new rank. One run has most entries, so it usually stays in
-            // front.
-            let rank = |run: usize| (&self.runs[run].key, run);
-            let passed = self.order[1..].iter().take_while(|other| rank(**other) < rank(first)).count();
-            self.order[..=passed].rotate_left(1);
         }
         Ok(None)
+    }
+
+    /// Moves the first run of `order`, which has advanced, to its new rank. One run has most
+    /// entries, so it usually stays in front.
+    fn reorder_first(&mut self) {
+        let first = self.order[0];
+        let rank = |run: usize| (&self.runs[run].key, run);
+        let passed = self.order[1..].iter().take_while(|other| rank(**other) < rank(first)).count();
+        self.order[..=passed].rotate_left(1);
     }
 }
 

@@ -1,14 +1,20 @@
 //! What is remembered of the questions that no member could answer.
 //!
-//! A *round* asks each question about the damage once. *Held history* is compacted, but retained
-//! for a backup, a standby or a copy. Three decisions rest on the questions that were asked in
-//! vain, and each needs its own record, because they end at different times:
+//! A damaged store asks the other members *questions* for the data that it lacks, and a *round*
+//! asks each question once. A member that cannot help refuses, and tells its `Standing`: how far it
+//! has applied, and whether it is damaged too. *Held history* is compacted, but retained for a
+//! backup, a standby or a copy.
 //!
-//! | record | it decides | a new round | an answer that helps | news of damage |
-//! |---|---|---|---|---|
-//! | the [`Round`] | what is done without the data | ends it | keeps it | ends it |
-//! | `refused_since` | when held history is given up | keeps it | ends it | ends it |
-//! | `has_asked` | whether held history is reported as lost | keeps it | ends it | ends it |
+//! Three decisions rest on the questions that were asked in vain. Each needs its own record,
+//! because different events clear them:
+//!
+//! | record | what it decides | what clears it |
+//! |---|---|---|
+//! | the [`Round`] | what is done without the data | a new round |
+//! | `refused_since` | when held history is given up | an answer that helps |
+//! | `has_asked` | whether held history is reported as lost | an answer that helps |
+//!
+//! After new damage, or with a new store, the repair begins afresh and drops all three.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +24,8 @@ use synod_machine::{Mono, NodeId};
 use crate::repair::message::{Response, Standing};
 
 /// How long all members must have refused held history before it is given up, if they all say that
-/// they are sound. Such a member may have found its damage only by the question.
+/// they are sound. It is not zero, because such a member may have found damage of its own only
+/// through this question.
 const SOUND_REFUSAL_MIN: Duration = Duration::from_secs(1);
 /// That time if one of them is damaged. It is longer, because that member's error may pass.
 const DAMAGED_REFUSAL_MIN: Duration = Duration::from_secs(30);
@@ -30,10 +37,11 @@ pub(super) type Responses = BTreeMap<NodeId, Option<Response>>;
 #[derive(Default)]
 pub(super) struct InVain {
     round: Round,
-    /// Since when every member has refused a question about held history, by the question's name.
-    /// A refusal says nothing about another question, not even about the rest of the same hole.
+    /// Since when every member has refused a question about held history, by the question's *name*,
+    /// which is its hash. A refusal says nothing about another question, not even about the rest of
+    /// the same hole in the history.
     refused_since: BTreeMap<u64, Mono>,
-    /// Whether some question has gone to other members in vain.
+    /// Whether some question has gone to other members in vain, in this round or an earlier one.
     has_asked: bool,
 }
 
@@ -76,16 +84,17 @@ impl InVain {
     /// Records that the question with this `name` was about held history. Returns whether all
     /// members have refused it for so long that the history may be given up.
     pub fn note_held_history(&mut self, now: Mono, name: u64, responses: &Responses) -> bool {
-        let mut needed = Duration::ZERO;
+        let mut refusal_min = Duration::ZERO;
         for response in responses.values() {
             let Some(standing) = standing_in(response) else {
                 self.refused_since.remove(&name);
                 return false;
             };
-            needed = needed.max(if standing.is_sound { SOUND_REFUSAL_MIN } else { DAMAGED_REFUSAL_MIN });
+            refusal_min =
+                refusal_min.max(if standing.is_sound { SOUND_REFUSAL_MIN } else { DAMAGED_REFUSAL_MIN });
         }
         let since = *self.refused_since.entry(name).or_insert(now);
-        now.since(since) >= needed
+        now.since(since) >= refusal_min
     }
 
     pub fn begin_round(&mut self) {

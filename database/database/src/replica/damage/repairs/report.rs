@@ -1,4 +1,8 @@
 //! What the driver, and through it an operator, is told about the damage.
+//!
+//! A repair has three remedies. It first asks the other members for the lost data. If a committed
+//! entry waits and their answers do not help, it *replaces* the store with the snapshot of a sound
+//! member. If that is not possible either, the member *recovers* in a new data directory.
 
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
@@ -55,12 +59,15 @@ impl<K: Kv> Repairs<K> {
         let stalled_at = impairment.stalled.as_ref().map(|_| host.applied().next());
 
         let has_sound_copy = replacement.is_fetching() || questions.sound_copy.is_in_sight(stalled_at);
-        // The tolerance is raised only after a round of questions has been in vain.
-        let is_given_up = impairment.tolerance > Tolerance::Strict && !has_sound_copy;
+        // The tolerance stays `Strict` until a round of questions has been in vain.
+        let is_given_up = impairment.tolerance != Tolerance::Strict && !has_sound_copy;
+
         let cannot_replace = !host.snapshot_has_keys() || replacement.is_futile();
+        // The proof that the others can do without this directory must be for the entry that waits.
         let may_recover = stalled_at.is_some() && questions.sound_copy.may_recover_at == stalled_at;
-        // Damage in compacted history ends with the sweep. But the sweep does not come while that
-        // history is held, and the other members have been asked for it in vain.
+
+        // Damage in compacted history needs no remedy, because the sweep removes it. The exception
+        // is history that a hold keeps from the sweep, and that no other member could give.
         let is_held_in_vain = damage.awaits_hold && questions.in_vain.has_asked();
         let ends_by_sweep = (damage.awaits_sweep || questions.awaits_sweep) && !is_held_in_vain;
 

@@ -32,7 +32,8 @@ impl Retries {
 
     /// Doubles the pause after a round, but never far beyond the time for which it has been
     /// growing. Further damage and waiting entries bring rounds early. These must not make the
-    /// pause long, because a long pause makes the history count as lost.
+    /// pause long, because watches stop waiting for damaged history once it is. For example, ten
+    /// rounds within the first second leave a pause of at most 1.25 seconds.
     pub fn lengthen_pause(&mut self, now: Mono) {
         if self.pause.is_zero() {
             self.pause_grows_since = now;
@@ -42,6 +43,7 @@ impl Retries {
     }
 
     /// Plans the next round after the pause, unless an earlier one is planned. Returns its time.
+    /// `is_stalled` says that entries wait for the repair.
     pub fn plan(&mut self, now: Mono, is_stalled: bool) -> Mono {
         let pause = if is_stalled { self.pause.min(STALLED_PAUSE_MAX) } else { self.pause };
         let due = now + pause;

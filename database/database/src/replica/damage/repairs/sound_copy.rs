@@ -3,6 +3,10 @@
 //!
 //! A recovery gives up this member's data directory and its vote. So it needs a proof that the
 //! directory is *spare*: sound members hold all its keys, and can elect a leader without it.
+//!
+//! In an undivided keyspace every member holds all keys, so one round of questions is a proof. With
+//! shards, only the members' reports say which keys they hold. A first round then makes the
+//! directory *seem* spare, and a later round with later reports proves it.
 
 use std::time::Duration;
 
@@ -53,33 +57,36 @@ impl SoundCopy {
 
     /// Decides from a finished `round` how to get past an `entry`.
     pub fn look_for(&mut self, host: &impl Host, round: &Round, entry: Index) {
-        // Whether a member is sound and has applied the entry.
-        let is_past = |peer: Standing| peer.is_sound && peer.applied >= entry;
         let needs_all = host.has_flaw(DamageFlaw::NeedsAllOthersSound);
-        if needs_all && !round.all_say(|_, peer| is_past(peer)) {
+        if needs_all && !round.all_say(|_, peer| is_sound_and_past(peer, entry)) {
             return;
         }
 
-        let past: Vec<NodeId> =
-            round.answers().filter(|(_, peer)| is_past(*peer)).map(|(id, _)| id).collect();
-        if host.snapshot_has_keys() && !past.is_empty() {
+        let sound: Vec<NodeId> =
+            round.answers().filter(|(_, peer)| is_sound_and_past(*peer, entry)).map(|(id, _)| id).collect();
+        if host.snapshot_has_keys() && !sound.is_empty() {
             // Each round asks another member, in case the link to one is too slow.
             self.choices += 1;
-            self.peer = Some(past[self.choices % past.len()]);
+            self.peer = Some(sound[self.choices % sound.len()]);
         }
+        self.review_proof(host, round, sound, entry);
+    }
 
+    /// Decides whether the `round` proves that this member may recover. `sound` are the sound
+    /// members that have applied the `entry`.
+    fn review_proof(&mut self, host: &impl Host, round: &Round, sound: Vec<NodeId>, entry: Index) {
         // Damaged members recover in the order of their ids.
         let waits_for_me = |id: NodeId, peer: Standing| id > host.config().me && !peer.is_sound;
-        let is_my_turn = round.all_say(|id, peer| is_past(peer) || waits_for_me(id, peer));
-        if past.is_empty() || !is_my_turn || !can_others_elect(host) {
+        let is_my_turn = round.all_say(|id, peer| is_sound_and_past(peer, entry) || waits_for_me(id, peer));
+        if sound.is_empty() || !is_my_turn || !can_others_elect(host) {
             self.forget_proof();
             return;
         }
 
-        match host.coverage(&past) {
+        match host.coverage(&sound) {
             Coverage::Incomplete => self.forget_proof(),
             Coverage::Reported => {
-                let is_proven = self.confirm_reports(host, past, entry);
+                let is_proven = self.confirm_reports(host, sound, entry);
                 self.may_recover_at = is_proven.then_some(entry);
             }
             Coverage::Certain => self.may_recover_at = Some(entry),
@@ -98,4 +105,9 @@ impl SoundCopy {
         sound.retain(|peer| host.has_reported_after(*peer, spare.since));
         host.coverage(&sound) != Coverage::Incomplete
     }
+}
+
+/// Whether a member is sound, and has applied the entry.
+fn is_sound_and_past(peer: Standing, entry: Index) -> bool {
+    peer.is_sound && peer.applied >= entry
 }

@@ -5,6 +5,16 @@
 //! 2. The entry that waits is tried again, as far as its effect does not depend on the data.
 //! 3. If it still waits, it is *stuck*. The replica looks for a sound copy, and refuses the entry
 //!    only if no other replica can apply it.
+//!
+//! A *round* asks the other members each question about the damage once, and `in_vain` keeps their
+//! responses. These decide the *tolerance*, which says what an operation does at lost data. With
+//! `Strict` it fails. With `Lenient` it goes on if its effect is that in a sound store. With
+//! `LastCopy` it also replaces keys that may be missing. With `Refusing` it is refused if it still
+//! depends on the data.
+//!
+//! The members agree on a refusal through `stuck_at`, which each sends with its responses: the last
+//! entry at which it was stuck with no hope of the data. Unless a member decides alone, it refuses
+//! an entry only when it and all others that apply the entry name it there.
 
 use std::time::Duration;
 
@@ -48,7 +58,7 @@ impl Questions {
             self.retries.lengthen_pause(now);
         }
 
-        let next = host.applied().next();
+        let applied_before = host.applied();
         let is_last_copy = host.is_last_copy() || host.has_flaw(DamageFlaw::GapsAreEmpty);
         self.tolerate_loss(host, is_last_copy);
 
@@ -66,9 +76,9 @@ impl Questions {
         // Another step is due at once if a later entry waits now, or if new damage was found, which
         // has reset the tolerance.
         let is_stalled = host.impairment().is_stalled();
-        let has_advanced = host.applied() >= next;
-        let has_news = host.impairment().tolerance == Tolerance::Strict;
-        self.has_work = is_stalled && (has_advanced || has_news);
+        let has_advanced = host.applied() >= applied_before.next();
+        let has_new_damage = host.impairment().tolerance == Tolerance::Strict;
+        self.has_work = is_stalled && (has_advanced || has_new_damage);
         self.retries.plan(now, is_stalled)
     }
 
@@ -138,18 +148,20 @@ impl Questions {
         has_round_just_ended: bool,
         out: &mut Output<Node>,
     ) {
-        let is_news = expect_engine(host.store_mut().review_damage());
-        if is_news {
+        let has_new_damage = expect_engine(host.store_mut().review_damage());
+        if has_new_damage {
             // The entry has met other damage, which may be repaired.
             self.begin(host, out);
             return;
         }
 
+        // An entry that may have been applied before is never refused.
         let is_first_time = host.first_outcome(entry.index) == FirstOutcome::None;
         let is_final = is_first_time && self.is_loss_final(host);
         // The others learn of `stuck_at` from this member's responses. They must all have got past
         // its former value before that is replaced.
-        if is_final && self.in_vain.round().all_say(|_, peer| peer.applied >= self.stuck_at) {
+        let has_passed_former = |_, peer: Standing| peer.applied >= self.stuck_at;
+        if is_final && self.in_vain.round().all_say(has_passed_former) {
             self.stuck_at = entry.index;
         }
 

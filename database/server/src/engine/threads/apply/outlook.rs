@@ -12,6 +12,23 @@ use synod_machine::NodeId;
 use crate::engine::state::shards::ShardsOutlook;
 use crate::proto::summary::{self, Outlook};
 
+/// The members that may fail together.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Zone<'z> {
+    Named(&'z str),
+    /// A member without a zone is a zone by itself.
+    Alone(NodeId),
+}
+
+impl<'z> Zone<'z> {
+    fn of(member: NodeId, zones: &'z BTreeMap<NodeId, String>) -> Self {
+        match zones.get(&member) {
+            Some(name) => Zone::Named(name.as_str()),
+            None => Zone::Alone(member),
+        }
+    }
+}
+
 /// What the loss of one zone would do.
 #[derive(Default)]
 struct Exposure {
@@ -27,28 +44,19 @@ pub fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
     let mut lost = BTreeSet::new();
     // The members that are behind with some shard, or have yet to copy it.
     let mut behind = BTreeSet::new();
-    let mut exposures = BTreeMap::<_, Exposure>::new();
+    let mut exposures = BTreeMap::new();
     for (rank, shard) in shards.iter().enumerate() {
-        // The zone of each running replica. A member without a zone is a zone by itself, so a zone
-        // is `Ok(name)` or `Err(member)` here.
         let mut running = Vec::new();
         for id in &shard.replicas {
             let condition = replica.condition_for(*id, rank);
             if matches!(condition, Condition::Behind | Condition::Lacking) {
                 behind.insert(id.0);
             }
-            // Conditions are ordered from the best to the worst, and only `Sound` is better.
-            if condition <= Condition::Behind {
-                running.push(zones.get(id).ok_or(id));
+            if counts_as_running(condition) {
+                running.push(*id);
             }
         }
-        for zone in BTreeSet::from_iter(shard.replicas.iter().map(|id| zones.get(id).ok_or(id))) {
-            // The running replicas that would outlast the loss of this zone.
-            let left = running.iter().filter(|other| **other != zone).count();
-            let exposure = exposures.entry(zone).or_default();
-            exposure.stopped += u32::from(left * 2 <= shard.replicas.len());
-            exposure.lost += u32::from(left == 0);
-        }
+        add_exposures(&mut exposures, shard, &running, &zones);
         if replica.is_lost(rank) {
             lost.insert(rank);
         }
@@ -58,7 +66,7 @@ pub fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
     summary.behind.extend(behind);
     summary.is_cut_off = replica.is_cut_off();
     if !zones.is_empty() {
-        let is_running = |id| replica.condition_of(id) <= Condition::Behind;
+        let is_running = |id| counts_as_running(replica.condition_of(id));
         let votes = decisive_votes(&zones, &replica.point().configuration.voters, is_running);
         // With fewer than three zones, one always has too many votes, so that is not reported.
         if BTreeSet::from_iter(zones.values()).len() >= 3 {
@@ -76,15 +84,35 @@ pub fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
     summary.away_seconds.extend(replica.intents().away.iter().map(|(id, seconds)| (id.0, *seconds)));
     summary.fill_percents.extend(replica.fills().into_iter().map(|(id, fill)| (id.0, fill)));
     for ((aim, obstacle), ranks) in replica.obstacles().iter() {
-        summary.obstacles.push(describe(*aim, *obstacle, ranks, shards));
+        summary.obstacles.push(describe_obstacle(*aim, *obstacle, ranks, shards));
     }
 
     let next_step = replica.next_step().map(|step| (step.reason.clone(), step.wait));
     ShardsOutlook { loads: replica.shard_loads(), lost, next_step, summary }
 }
 
+fn counts_as_running(condition: Condition) -> bool {
+    matches!(condition, Condition::Sound | Condition::Behind)
+}
+
+/// Counts a shard in the exposure of each zone that has one of its replicas. `running` are those of
+/// its replicas that run.
+fn add_exposures<'z>(
+    exposures: &mut BTreeMap<Zone<'z>, Exposure>,
+    shard: &Shard,
+    running: &[NodeId],
+    zones: &'z BTreeMap<NodeId, String>,
+) {
+    for zone in BTreeSet::from_iter(shard.replicas.iter().map(|id| Zone::of(*id, zones))) {
+        let survivors = running.iter().filter(|id| Zone::of(**id, zones) != zone).count();
+        let exposure = exposures.entry(zone).or_default();
+        exposure.stopped += u32::from(survivors * 2 <= shard.replicas.len());
+        exposure.lost += u32::from(survivors == 0);
+    }
+}
+
 /// The message for an obstacle that keeps the planner from an aim, for the shards with these ranks.
-fn describe(aim: Aim, obstacle: Obstacle, ranks: &[usize], shards: &[Shard]) -> summary::Obstacle {
+fn describe_obstacle(aim: Aim, obstacle: Obstacle, ranks: &[usize], shards: &[Shard]) -> summary::Obstacle {
     let mut described = summary::Obstacle::default();
     described.need += match aim {
         Aim::Copies => "copy",
@@ -142,7 +170,7 @@ fn describe_members(assessment: &Assessment) -> summary::Assessment {
 }
 
 /// The number of running voters in the zone that has the most, if the loss of that zone would leave
-/// no majority; otherwise `None`. A member without a zone is a zone by itself.
+/// no majority; otherwise `None`.
 fn decisive_votes(
     zones: &BTreeMap<NodeId, String>,
     voters: &BTreeSet<NodeId>,
@@ -150,7 +178,7 @@ fn decisive_votes(
 ) -> Option<usize> {
     let mut by_zone = BTreeMap::<_, usize>::new();
     for voter in voters.iter().filter(|voter| is_running(**voter)) {
-        *by_zone.entry(zones.get(voter).ok_or(voter)).or_default() += 1;
+        *by_zone.entry(Zone::of(*voter, zones)).or_default() += 1;
     }
     let running: usize = by_zone.values().sum();
     let most = by_zone.into_values().max().unwrap_or(0);

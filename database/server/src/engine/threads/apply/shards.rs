@@ -1,5 +1,9 @@
 //! Follows the replica's shards on the apply thread: publishes them, logs their changes, and
 //! updates their metrics.
+//!
+//! An *examination* compares each shard with what the last one has found. It also renews the
+//! *outlook*, the replica's view of the other replicas, of the zones and of the planner, which
+//! `synod status` and `synod shard` show.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,6 +13,7 @@ use synod_database::raft;
 use synod_database::replica::Replica;
 use synod_database::shard_map::{Intents, Shard, ShardMap, SpanSet};
 use synod_datadir::Engine;
+use synod_machine::NodeId;
 use synod_storage::kv::Span;
 
 use super::outlook::outlook_of;
@@ -42,7 +47,7 @@ pub struct Reporter {
     /// The keys whose shards take no changes.
     unavailable: SpanSet,
     /// The unavailable keys whose absent replicas are being replaced.
-    repaired: SpanSet,
+    under_repair: SpanSet,
 }
 
 struct LastOutlook {
@@ -50,6 +55,26 @@ struct LastOutlook {
     taken_at: Instant,
     /// The log index of the plan to which it belongs.
     planned: raft::Index,
+}
+
+/// Whether a shard takes changes, judged by the members that are in touch with this one.
+struct Availability {
+    replicas: usize,
+    /// The number of those that are in touch.
+    answering: usize,
+    is_unavailable: bool,
+    /// Whether it is unavailable, and its absent replicas are being replaced.
+    is_under_repair: bool,
+}
+
+impl Availability {
+    fn of(map: &ShardMap, shard: &Shard, in_touch: &BTreeSet<NodeId>) -> Availability {
+        let replicas = shard.replicas.len();
+        let answering = shard.replicas.intersection(in_touch).count();
+        let is_unavailable = map.is_divided() && answering <= replicas / 2;
+        let is_under_repair = is_unavailable && answering > 0 && shard.target.is_subset(in_touch);
+        Availability { replicas, answering, is_unavailable, is_under_repair }
+    }
 }
 
 impl Reporter {
@@ -68,7 +93,7 @@ impl Reporter {
             held: replica.held_keys().clone(),
             lacked: SpanSet::default(),
             unavailable: SpanSet::default(),
-            repaired: SpanSet::default(),
+            under_repair: SpanSet::default(),
         };
         shared.shards.set_may_be_divided(replica.is_divided());
         reporter.examine(replica, shared);
@@ -134,48 +159,23 @@ impl Reporter {
 
         let mut lacked = Vec::new();
         let mut unavailable = Vec::new();
-        let mut repaired = Vec::new();
+        let mut under_repair = Vec::new();
         let mut held_count = 0;
         for (span, shard) in map.iter() {
-            let keys = || describe(&span);
-            let lacks = shard.names(me) && !held.covers(&span);
-            // Each pair in this loop has the state at the last examination, and the present one.
-            match (self.lacked.covers(&span), lacks) {
-                (false, true) => tracing::info!("this member begins to copy the shard {}", keys()),
-                (true, false) if shard.names(me) => {
-                    tracing::info!("this member has copied the shard {}", keys())
-                }
-                (true, false) => tracing::info!("this member gives up its copy of the shard {}", keys()),
-                _ if self.held.covers(&span) && !held.covers(&span) => {
-                    tracing::info!("this member drops the shard {}, which others hold now", keys());
-                }
-                _ => {}
-            }
+            let is_held = held.covers(&span);
+            let lacks = shard.names(me) && !is_held;
+            self.log_holding(&span, shard.names(me), is_held);
+            let availability = Availability::of(&map, shard, &in_touch);
+            self.log_availability(&span, &availability);
 
-            let answering = shard.replicas.intersection(&in_touch).count();
-            let replicas = shard.replicas.len();
-            let is_unavailable = map.is_divided() && answering <= replicas / 2;
-            match (self.unavailable.covers(&span), is_unavailable) {
-                (false, true) => tracing::warn!(
-                    "{answering} of {replicas} replicas of the shard {} are in touch, so it takes no changes; start the others",
-                    keys()
-                ),
-                (true, false) => tracing::info!("the shard {} takes changes again", keys()),
-                _ => {}
-            }
-            let is_repaired = is_unavailable && answering > 0 && shard.target.is_subset(&in_touch);
-            if is_repaired && !self.repaired.covers(&span) {
-                tracing::info!("other members replace the absent replicas of the shard {}", keys());
-            }
-
-            held_count += u64::from(held.covers(&span));
-            if is_repaired {
-                repaired.push(span.clone());
+            held_count += u64::from(is_held);
+            if availability.is_under_repair {
+                under_repair.push(span.clone());
             }
             if lacks {
                 lacked.push(span.clone());
             }
-            if is_unavailable {
+            if availability.is_unavailable {
                 unavailable.push(span);
             }
         }
@@ -188,7 +188,7 @@ impl Reporter {
 
         self.lacked = lacked.into_iter().collect();
         self.unavailable = unavailable.into_iter().collect();
-        self.repaired = repaired.into_iter().collect();
+        self.under_repair = under_repair.into_iter().collect();
         if self.held != *held {
             self.held.clone_from(held);
             // The shared view includes the held keys, so readers need a new one.
@@ -206,6 +206,41 @@ impl Reporter {
             bytes: replica.shard_bytes(),
             outlook: Arc::clone(&self.outlook.outlook),
         }));
+    }
+
+    /// Logs if this member has begun or ended a copy of a shard since the last examination, or has
+    /// dropped the shard. `is_named` says whether the map lists it as a replica or in the target.
+    fn log_holding(&self, span: &Span, is_named: bool, is_held: bool) {
+        let keys = || describe(span);
+        let lacked_before = self.lacked.covers(span);
+        let lacks_now = is_named && !is_held;
+        match (lacked_before, lacks_now) {
+            (false, true) => tracing::info!("this member begins to copy the shard {}", keys()),
+            (true, false) if is_named => tracing::info!("this member has copied the shard {}", keys()),
+            (true, false) => tracing::info!("this member gives up its copy of the shard {}", keys()),
+            _ if self.held.covers(span) && !is_held => {
+                tracing::info!("this member drops the shard {}, which others hold now", keys());
+            }
+            _ => {}
+        }
+    }
+
+    /// Logs how the availability of a shard has changed since the last examination.
+    fn log_availability(&self, span: &Span, availability: &Availability) {
+        let Availability { replicas, answering, is_unavailable, is_under_repair } = *availability;
+        let keys = || describe(span);
+        let was_unavailable = self.unavailable.covers(span);
+        match (was_unavailable, is_unavailable) {
+            (false, true) => tracing::warn!(
+                "{answering} of {replicas} replicas of the shard {} are in touch, so it takes no changes; start the others",
+                keys()
+            ),
+            (true, false) => tracing::info!("the shard {} takes changes again", keys()),
+            _ => {}
+        }
+        if is_under_repair && !self.under_repair.covers(span) {
+            tracing::info!("other members replace the absent replicas of the shard {}", keys());
+        }
     }
 
     /// Renews the outlook of a divided keyspace if it is out of date, with its metrics.

@@ -5,6 +5,10 @@
 //! copies, and then either writes the newest back to W nodes or repairs outdated copies. A
 //! register's write (`Versions::Tags`) fetches R copies to choose a higher tag, and stores at W. A
 //! write with vectors only stores; its *dot* names it by this node and a counter.
+//!
+//! A key has N nodes, its *preference list*. With *sloppy* quorums, another node *stands in* for
+//! one that is silent, and keeps its copy as a *hint* for that *owner*. The coordinator may be
+//! among the nodes that it asks, and then answers itself without a message.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -29,6 +33,21 @@ pub(super) struct Operation<K> {
     /// replaces.
     stand_ins: BTreeMap<NodeId, NodeId>,
     phase: Phase,
+}
+
+/// An `Operation` between two of its phases.
+struct Request<K> {
+    id: RequestId,
+    key: K,
+    preference: Vec<NodeId>,
+    stand_ins: BTreeMap<NodeId, NodeId>,
+}
+
+impl<K> Request<K> {
+    fn in_phase(self, phase: Phase) -> Operation<K> {
+        let Request { id, key, preference, stand_ins } = self;
+        Operation { id, key, preference, stand_ins, phase }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -78,19 +97,19 @@ impl<K: RingKey> Quorum<K> {
 
     pub(super) fn command(&mut self, id: RequestId, command: Command<K, K::Value>, fx: &mut Fx<'_, K>) {
         match (command, self.config.versions) {
-            (Command::Read { key }, _) => self.collect(id, key, Purpose::Read, fx),
+            (Command::Read { key }, _) => self.begin_fetch(id, key, Purpose::Read, fx),
             (Command::Write { key, value, .. }, Versions::Tags) => {
-                self.collect(id, key, Purpose::Write(value.into()), fx)
+                self.begin_fetch(id, key, Purpose::Write(value.into()), fx)
             }
             (Command::Write { key, value, seen }, Versions::Vectors) => {
-                self.put(id, key, value.into(), &seen, fx)
+                self.write_with_vectors(id, key, value.into(), &seen, fx)
             }
         }
     }
 
     /// Registers a phase under a new serial, and arms its timers. The caller sends the requests.
     fn begin(&mut self, operation: Operation<K>, fx: &mut Fx<'_, K>) -> Serial {
-        let serial = self.serial(fx);
+        let serial = self.new_serial(fx);
         self.operations.insert(serial, operation);
         fx.arm(Timer::GiveUp(serial), self.config.give_up_after..=self.config.give_up_after);
         fx.arm(Timer::Again(serial), self.config.again_after..=self.config.again_after);
@@ -99,7 +118,7 @@ impl<K: RingKey> Quorum<K> {
 
     /// A new serial. The first one is random, so that late answers to requests from before a
     /// restart do not count. The shift leaves room to count up.
-    fn serial(&mut self, fx: &mut Fx<'_, K>) -> Serial {
+    fn new_serial(&mut self, fx: &mut Fx<'_, K>) -> Serial {
         if self.next == Serial(0) {
             self.next = Serial(fx.entropy() >> 1);
         }
@@ -109,7 +128,7 @@ impl<K: RingKey> Quorum<K> {
 
     /// Begins a read, or the first phase of a register's write: asks the key's nodes for their
     /// copies.
-    fn collect(&mut self, id: RequestId, key: K, purpose: Purpose, fx: &mut Fx<'_, K>) {
+    fn begin_fetch(&mut self, id: RequestId, key: K, purpose: Purpose, fx: &mut Fx<'_, K>) {
         let preference = self.preference(&key);
         let phase = Phase::Fetch { copies: BTreeMap::new(), purpose };
         let serial = self.begin(Operation { id, key, preference, stand_ins: BTreeMap::new(), phase }, fx);
@@ -117,7 +136,14 @@ impl<K: RingKey> Quorum<K> {
     }
 
     /// A write with vectors: it is stored in this node's own copy and then sent to the others.
-    fn put(&mut self, id: RequestId, key: K, value: Bytes, seen: &VersionVector, fx: &mut Fx<'_, K>) {
+    fn write_with_vectors(
+        &mut self,
+        id: RequestId,
+        key: K,
+        value: Bytes,
+        seen: &VersionVector,
+        fx: &mut Fx<'_, K>,
+    ) {
         let preference = self.preference(&key);
         if !preference.contains(&self.me) {
             fx.reply(id, Reply::NotAReplica { preference });
@@ -231,7 +257,7 @@ impl<K: RingKey> Quorum<K> {
             Phase::Fetch { copies, .. } => {
                 copies.insert(from, copy);
                 if copies.len() >= needed {
-                    self.collected(serial, fx);
+                    self.end_fetch(serial, fx);
                 }
             }
             Phase::Repair { copy: newest, copies } => {
@@ -249,9 +275,9 @@ impl<K: RingKey> Quorum<K> {
         }
     }
 
-    /// R copies have arrived. A write goes on with a higher tag than they have. A read answers with
-    /// the newest value, after writing it back if the register needs that.
-    fn collected(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
+    /// Goes on once R copies have arrived. A write stores its value with a higher tag than they
+    /// have, and a read takes the newest value.
+    fn end_fetch(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(Operation { id, key, preference, stand_ins, phase }) = self.operations.remove(&serial)
         else {
             return;
@@ -265,40 +291,48 @@ impl<K: RingKey> Quorum<K> {
             newest.merge(copy);
         }
 
-        // This builds the request's next phase, from all else that it had.
-        let operation = |phase| Operation { id, key, preference, stand_ins, phase };
+        let request = Request { id, key, preference, stand_ins };
         match purpose {
             Purpose::Write(value) => {
                 let tag = Tag { counter: newest.tag().counter + 1, node: self.me, nonce: fx.entropy() };
                 let copy = VersionedValue::Tagged { tag, value };
                 let phase = Phase::Store { copy, at: BTreeSet::new(), reply: Reply::Written { dot: None } };
-                let serial = self.begin(operation(phase), fx);
+                let serial = self.begin(request.in_phase(phase), fx);
                 self.send_copies(serial, fx);
             }
-            Purpose::Read => {
-                let reply = Reply::Values { values: newest.values(), context: newest.context() };
-                let up_to_date =
-                    || copies.iter().filter(|(_, copy)| !copy.lacks(&newest)).map(|(node, _)| *node);
-                let writes_back = self.config.versions == Versions::Tags && self.config.write_back;
-                let has_quorum = up_to_date().count() >= self.config.write;
-                if writes_back && newest != VersionedValue::Nothing && !has_quorum {
-                    fx.note("quorum.written_back", 1);
-                    let phase = Phase::Store { copy: newest.clone(), at: up_to_date().collect(), reply };
-                    let serial = self.begin(operation(phase), fx);
-                    self.send_copies(serial, fx);
-                } else {
-                    fx.reply(id, reply);
-                    self.repair_late(operation, &copies, newest, serial, fx);
-                }
-            }
+            Purpose::Read => self.conclude_read(request, &copies, newest, serial, fx),
+        }
+    }
+
+    /// Answers a read with the `newest` of the fetched `copies`. A register with write-back first
+    /// stores that at W nodes, unless so many have it already.
+    fn conclude_read(
+        &mut self,
+        request: Request<K>,
+        copies: &BTreeMap<NodeId, VersionedValue>,
+        newest: VersionedValue,
+        serial: Serial,
+        fx: &mut Fx<'_, K>,
+    ) {
+        let reply = Reply::Values { values: newest.values(), context: newest.context() };
+        let up_to_date = || copies.iter().filter(|(_, copy)| !copy.lacks(&newest)).map(|(node, _)| *node);
+        let writes_back = self.config.versions == Versions::Tags && self.config.write_back;
+        let has_quorum = up_to_date().count() >= self.config.write;
+        if writes_back && newest != VersionedValue::Nothing && !has_quorum {
+            fx.note("quorum.written_back", 1);
+            let phase = Phase::Store { copy: newest.clone(), at: up_to_date().collect(), reply };
+            let serial = self.begin(request.in_phase(phase), fx);
+            self.send_copies(serial, fx);
+        } else {
+            fx.reply(request.id, reply);
+            self.repair_late(request, copies, newest, serial, fx);
         }
     }
 
     /// Repairs outdated copies after the client was answered, also those that arrive later.
-    /// `operation` builds the request with a new phase.
     fn repair_late(
         &mut self,
-        operation: impl FnOnce(Phase) -> Operation<K>,
+        request: Request<K>,
         copies: &BTreeMap<NodeId, VersionedValue>,
         newest: VersionedValue,
         serial: Serial,
@@ -307,8 +341,8 @@ impl<K: RingKey> Quorum<K> {
         if !self.config.read_repair {
             return;
         }
-        let operation =
-            operation(Phase::Repair { copy: newest.clone(), copies: copies.keys().copied().collect() });
+        let phase = Phase::Repair { copy: newest.clone(), copies: copies.keys().copied().collect() };
+        let operation = request.in_phase(phase);
         let behind: Vec<NodeId> =
             copies.iter().filter(|(_, copy)| copy.lacks(&newest)).map(|(node, _)| *node).collect();
         for node in behind {
@@ -377,13 +411,13 @@ impl<K: RingKey> Quorum<K> {
     fn find_stand_ins(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get(&serial) else { return };
         let silent: Vec<NodeId> = operation.silent().collect();
-        let taken: Vec<NodeId> = operation.stand_ins.values().copied().collect();
+        let replaced: Vec<NodeId> = operation.stand_ins.values().copied().collect();
         let all = self.ring.replicas(operation.key.position(&self.ring), self.ring.members().count());
         let asked: BTreeSet<NodeId> = operation.asked().collect();
         let mut free = all.into_iter().filter(|node| !asked.contains(node));
 
         let mut added = Vec::new();
-        for owner in silent.into_iter().filter(|owner| !taken.contains(owner)) {
+        for owner in silent.into_iter().filter(|owner| !replaced.contains(owner)) {
             if let Some(node) = free.next() {
                 added.push((node, owner));
             }

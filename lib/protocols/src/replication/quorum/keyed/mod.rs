@@ -4,6 +4,10 @@
 //! `coordinator.rs` handles the requests of clients, `replica.rs` those of coordinators, and
 //! `hints.rs` hands over the copies that were kept for other nodes.
 //!
+//! Each key has N nodes, of which a read waits for R and a write for W. A node's *copy* of a key is
+//! either one value with a tag, or, with version vectors, the *siblings* that concurrent writes
+//! have left. A *hint* is a copy that a node keeps for a silent one, its *owner*.
+//!
 //! Only memory limits the number of keys. With vectors, the siblings of one key are limited by
 //! [`SIBLINGS_BYTES_MAX`], so that no message or write exceeds 8 MiB. The type parameters serve
 //! only the [machine with numbers as keys](super::Quorum).
@@ -139,11 +143,14 @@ impl<K: RingKey> Quorum<K> {
     /// which replaces them. Returns the write after which the change is durable.
     fn record(&mut self, record: Record<K>, fx: &mut Fx<'_, K>) -> Ticket {
         self.records += 1;
-        if self.records <= self.config.records_max.saturating_add(self.rewritten) {
-            self.last = fx.write(record);
-            return self.last;
-        }
+        let is_checkpoint_due = self.records > self.config.records_max.saturating_add(self.rewritten);
+        self.last = if is_checkpoint_due { self.write_checkpoint(record, fx) } else { fx.write(record) };
+        self.last
+    }
 
+    /// Writes a checkpoint, which includes the change of `record`, and drops the log before it.
+    /// Returns its last write.
+    fn write_checkpoint(&mut self, record: Record<K>, fx: &mut Fx<'_, K>) -> Ticket {
         let records = self.checkpoint();
         // A restart may still find records from before the checkpoint. `All` overrides them, but a
         // checkpoint of separate records removes no hint. So this record, which may be a
@@ -155,8 +162,7 @@ impl<K: RingKey> Quorum<K> {
         self.rewritten = records.len() - 1;
         let tickets: Vec<Ticket> = records.into_iter().map(|record| fx.write(record)).collect();
         fx.forget(tickets[0]);
-        self.last = tickets[self.rewritten];
-        self.last
+        tickets[tickets.len() - 1]
     }
 
     /// The records of a checkpoint: a single one for little data, and otherwise one for each copy

@@ -86,13 +86,14 @@ impl Describe for Chord {
     /// A key is a name, or a position such as `at=54`.
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
         let position = arguments.get("at")?.map(|at| Key::At(Identifier(at)));
-        let value_index = if position.is_some() { 0 } else { 1 };
-        let values = if name == "put" { 1 } else { 0 };
+        let value_count = if name == "put" { 1 } else { 0 };
         // With `at=`, the only positional argument is the value of a put. A further one is a name.
-        let has_name = arguments.at::<String>(values).is_ok();
-        if position.is_some() && has_name {
+        let has_key_name = arguments.at::<String>(value_count).is_ok();
+        if position.is_some() && has_key_name {
             return Err(TextError::Invalid("expected a key's name or `at=`, found both".into()));
         }
+        // The value follows the key's name, if there is one.
+        let value_index = if position.is_some() { 0 } else { 1 };
         let key = || match position {
             Some(position) => Ok(position),
             None => data::Key::argument(arguments, 0).map(Key::Name),

@@ -5,6 +5,10 @@
 //! of this range to a new predecessor that has joined, and *hands over* the whole range to its
 //! successor when it leaves. In both cases it stops serving the keys at once, and keeps them until
 //! the receiver has confirmed the transfer.
+//!
+//! Both transfers are the question `Take`. A key's *position* is its identifier on the ring.
+//! `ring.up_to(a, x, b)` says whether `x` is in `(a, b]`, going round the ring, and `between`
+//! leaves out `b`. The `head` of the table is the first successor.
 
 use alloc::vec::Vec;
 
@@ -93,14 +97,15 @@ impl<K: RingKey> Chord<K> {
             return;
         }
 
-        // If the predecessor takes a part of this node's range, that part begins where the range
-        // began. Otherwise this node's range already begins at the predecessor, for example after a
-        // crash of the previous owner. The beginning is then unknown, and the receiver uses its own
-        // predecessor.
         let keys = self.keys_outside(peer.id);
-        let after = is_part.then_some(after);
-        if is_part || self.owned_after == Some(peer.id) {
-            self.call(peer, Question::Take { keys, after, leaving: None }, Purpose::Grant, fx);
+        if is_part {
+            // The predecessor's part begins where this node's range began.
+            self.call(peer, Question::Take { keys, after: Some(after), leaving: None }, Purpose::Grant, fx);
+        } else if after == peer.id {
+            // This node's range already begins at the predecessor, for example after a crash of the
+            // previous owner. The beginning of the granted range is then unknown, and the receiver
+            // uses its own predecessor.
+            self.call(peer, Question::Take { keys, after: None, leaving: None }, Purpose::Grant, fx);
         }
     }
 

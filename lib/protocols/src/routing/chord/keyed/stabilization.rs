@@ -3,6 +3,15 @@
 //! In each round a node asks its first successor (`head`) for its neighbours, adopts its list, and
 //! *notifies* it. The notified node decides whether the sender is its new predecessor, which Zave
 //! (2017) calls *rectify*. The branches for the flaw `original_join` follow the paper of 2001.
+//!
+//! Apart from its neighbours, a node keeps its *owned range*: the keys after `owned_after`, up to
+//! its own identifier. A new member owns nothing (`None`), and asks for its keys in each
+//! notification (`wants_keys`). Its successor then transfers that part of its own range. So the
+//! range usually begins at the predecessor, but may differ from that for a while. A notification
+//! from the present predecessor is called a *report*, and reports end such a difference.
+//!
+//! A join and the lookup of a finger are both a *search* for the owner of an identifier. It asks
+//! node after node for *advice*, which names the nodes to ask next.
 
 use alloc::vec::Vec;
 
@@ -238,7 +247,8 @@ impl<K: RingKey> Chord<K> {
         if self.table.successors.is_empty() {
             let me = self.table.me;
             if self.table.predecessor.is_some_and(|before| before == peer || before == me) {
-                // There were two nodes, and now there is one.
+                // There were two nodes, and now there is one. A range from itself to itself is the
+                // whole ring.
                 self.table.predecessor = Some(me);
                 if self.owned_after.is_some() {
                     self.owned_after = Some(me.id);

@@ -5,6 +5,13 @@
 //! neighbour, from which it has received a *transfer* of the updates that it lacked. The first
 //! server of a view has no such neighbour, and is in step at once. A server's *followers* are its
 //! downstream neighbours, and `neighbours.rs` has the exchange with them.
+//!
+//! The servers are arranged as a primary with backups, or as a chain that ends with its *tail*. The
+//! first server takes the writes, and the primary or the tail *answers* on behalf of all. An update
+//! is *durable* once it is on this server's disk, and *stable* once it is also on the disks of the
+//! servers downstream. The primary and the servers of a chain *commit* what is stable, and a backup
+//! learns the commits from its primary. Committed updates change the log's *registers*, which hold
+//! the value of each key.
 
 mod neighbours;
 

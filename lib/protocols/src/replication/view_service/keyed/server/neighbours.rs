@@ -4,6 +4,15 @@
 //! that replaces its uncommitted updates. It is then *in step*, and gets further updates in
 //! `Replicate` messages. An `Ack` says what is durable at the follower and further downstream, and
 //! [`Server::settle`] derives the commits from it.
+//!
+//! The servers form a chain, or a primary has all backups as its followers. This file has both
+//! sides: `self.in_step` is a server's own state as a follower, and `Follower` is its record of a
+//! downstream neighbour. An `Lsn` is a position in the log, and the *registers* are the state that
+//! the committed updates have made.
+//!
+//! A *joining* server is a follower that is brought up to date for the next view. At first commits
+//! do not wait for it. After its first acknowledgement it *counts*, so they do. Once it has all
+//! committed updates it is *ready*, and the view service is told.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -57,8 +66,11 @@ impl<K: Datum, V: Datum> Server<K, V> {
             | Message::Replicate { view, .. }
             | Message::Ack { view, .. }
             | Message::Query { view, .. } => *view,
-            // Neighbours do not send these. No view has the number 0, so they are ignored below.
-            Message::Alive { .. } | Message::View { .. } | Message::Ready { .. } => 0,
+            // Neighbours do not send these.
+            Message::Alive { .. } | Message::View { .. } | Message::Ready { .. } => {
+                fx.note("view_service.ignored", 1);
+                return;
+            }
         };
         let place = match &self.place {
             Some(place) if number == self.view.number => place,
@@ -103,7 +115,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
             return;
         }
         follower.heard = now;
-        if !follower.transfers.admits(to, committed.0, self.log.bytes_after(committed), now) {
+        let is_admitted = follower.transfers.admits(to, committed.0, self.log.bytes_after(committed), now);
+        if !is_admitted {
             return;
         }
 
@@ -148,34 +161,43 @@ impl<K: Datum, V: Datum> Server<K, V> {
             return;
         }
 
+        let fits = self.install_transfer(after, registers, updates, fx);
+        if !fits {
+            fx.note("view_service.ignored", 1);
+            return;
+        }
+        self.come_into_step(now, fx);
+        self.continue_log(committed, now, fx);
+    }
+
+    /// Replaces the log after `after` by the `updates`, or with `registers` the whole log. Returns
+    /// `false` if the transfer does not fit this server's committed updates, or has a gap.
+    fn install_transfer(
+        &mut self,
+        after: Lsn,
+        registers: Option<BTreeMap<K, V>>,
+        updates: Vec<Update<K, V>>,
+        fx: &mut Fx<'_, K, V>,
+    ) -> bool {
         let known = self.log.committed();
         match registers {
+            // An implausibly high position is refused, because it could overflow.
             Some(registers) if after >= known && after.0 <= credible_max(known.0) => {
                 let mut log = Log::starting_at(after, registers);
-                if !log.replace_after(after, &updates) {
-                    fx.note("view_service.ignored", 1);
-                    return;
+                let fits = log.replace_after(after, &updates);
+                if !fits {
+                    return false;
                 }
                 self.log = log;
                 // The whole log was replaced, so none of it is durable before the checkpoint.
                 self.durable = Lsn::default();
                 let ticket = self.checkpoint(fx);
                 self.writes = VecDeque::from([Unsynced { ticket, last: self.log.last() }]);
+                true
             }
-            None if after == known => {
-                let fits = self.append(after, updates, fx);
-                if !fits {
-                    fx.note("view_service.ignored", 1);
-                    return;
-                }
-            }
-            _ => {
-                fx.note("view_service.ignored", 1);
-                return;
-            }
+            None if after == known => self.append(after, updates, fx),
+            _ => false,
         }
-        self.come_into_step(now, fx);
-        self.continue_log(committed, now, fx);
     }
 
     fn on_replicate(&mut self, updates: Vec<Update<K, V>>, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
@@ -197,6 +219,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
     /// `committed` is the upstream neighbour's last commit.
     fn continue_log(&mut self, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let last = self.log.last();
+        // This drops the updates that the log has already.
         self.early = self.early.split_off(&last.next());
         let mut added = Vec::new();
         let mut next = last.next();
@@ -305,7 +328,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
         let Some(place) = self.place() else { return };
         let decides = place.decides;
         // Commits do not wait for a joining server until it `counts`. But the log retains all that
-        // this server lacks, so they do wait once that has become too much.
+        // it lacks, so they do wait once that has become too much.
         let exempt = if self.log.retains_too_much() { None } else { self.view.joining };
         let counted =
             self.followers.iter().filter(|(node, follower)| exempt != Some(**node) || follower.counts);
@@ -340,6 +363,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
         }
     }
 
+    /// Commits the updates up to `lsn`, and answers their clients if that is this server's part.
+    /// The log retains, up to a limit, the updates that some follower has not acknowledged.
     fn commit(&mut self, lsn: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let needed = self.followers.values().map(|follower| follower.acknowledged);
         let needed = needed.min().unwrap_or(NONE_NEEDED);
