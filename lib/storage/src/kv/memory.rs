@@ -20,9 +20,7 @@ use bytes::Bytes;
 
 use super::{
     Batch, Blocks, Direction, Entry, Findings, Head, Kv, KvError, Layout, Reader, RecordLoss, Space, Span,
-    Staging,
-    memory_faults::{Fault, before},
-    tree::Tree,
+    Staging, memory_faults::Fault, tree::Tree,
 };
 
 /// The engine. A clone is independent, and has the same content and pending batches.
@@ -331,7 +329,7 @@ impl MemorySnapshot {
         let mut met = None;
         for fault in self.faults.iter().filter(|fault| fault.space == space && fault.is_block()) {
             if !span.is_empty() && fault.span.overlaps(&span) {
-                span = before(span, &fault.span, direction);
+                span = span.scanned_until(&fault.span, direction);
                 met = Some(fault);
             }
         }

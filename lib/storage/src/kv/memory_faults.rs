@@ -13,7 +13,7 @@ use std::sync::{
 use bytes::Bytes;
 
 use super::{
-    Direction, KvError, Space, Span,
+    KvError, Space, Span,
     damage::{UNREADABLE, name_value},
     tree::Tree,
 };
@@ -81,14 +81,4 @@ impl Fault {
     pub fn take_found(&self) -> bool {
         self.is_found.swap(false, Ordering::Relaxed)
     }
-}
-
-/// The part of `span` that a scan in this direction passes before it reaches `obstacle`.
-pub(crate) fn before(span: Span, obstacle: &Span, direction: Direction) -> Span {
-    let passed = match (direction, &obstacle.end) {
-        (Direction::Forward, _) => Span { start: Bytes::new(), end: Some(obstacle.start.clone()) },
-        (Direction::Backward, Some(end)) => Span { start: end.clone(), end: None },
-        (Direction::Backward, None) => Span { start: Bytes::new(), end: Some(Bytes::new()) },
-    };
-    span.intersection(&passed)
 }

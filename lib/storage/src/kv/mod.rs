@@ -63,7 +63,6 @@ pub use self::{
 };
 pub(crate) use self::{
     damage::{describe_value, is_passing_cause},
-    memory_faults::before,
     merge::merged,
 };
 
@@ -188,6 +187,28 @@ impl Span {
         // The lower of the ends that exist; `None` if neither span has one.
         let end = self.end.iter().chain(&other.end).min().cloned();
         Self { start: (&self.start).max(&other.start).clone(), end }
+    }
+
+    /// Its part that lies below the start of `other`.
+    pub(crate) fn part_below(&self, other: &Self) -> Self {
+        self.intersection(&Self { start: Bytes::new(), end: Some(other.start.clone()) })
+    }
+
+    /// Its part from the end of `other` on. That is empty if `other` has no end.
+    pub(crate) fn part_above(&self, other: &Self) -> Self {
+        let above = match &other.end {
+            Some(end) => Self { start: end.clone(), end: None },
+            None => Self { start: Bytes::new(), end: Some(Bytes::new()) },
+        };
+        self.intersection(&above)
+    }
+
+    /// Its part that a scan in this direction passes before it reaches `obstacle`.
+    pub(crate) fn scanned_until(&self, obstacle: &Self, direction: Direction) -> Self {
+        match direction {
+            Direction::Forward => self.part_below(obstacle),
+            Direction::Backward => self.part_above(obstacle),
+        }
     }
 
     /// Whether every key of `other` is in it.

@@ -122,7 +122,10 @@ impl<V: TreeValue> Tree<V> {
     pub fn scan(&self, span: Span, direction: Direction) -> Scan<V> {
         let mut scan = Scan { span, direction, path: Vec::new() };
         if !scan.span.is_empty() && self.entries > 0 {
-            scan.descend(Arc::clone(&self.root), true, true);
+            // Either bound may lie within the root.
+            let has_start = true;
+            let has_end = true;
+            scan.descend(Arc::clone(&self.root), has_start, has_end);
         }
         scan
     }
@@ -399,16 +402,16 @@ impl<T: Keyed> Row<T> {
 
     /// The number of keys that are less than `key`.
     fn count_below(&self, key: &[u8]) -> usize {
-        self.count_keys(key, false)
+        self.count_keys(key, |own| own < key)
     }
 
     /// The number of keys that are at most `key`.
     fn count_up_to(&self, key: &[u8]) -> usize {
-        self.count_keys(key, true)
+        self.count_keys(key, |own| own <= key)
     }
 
-    /// The number of keys below `key`, or with `or_equal` up to `key`.
-    fn count_keys(&self, key: &[u8], or_equal: bool) -> usize {
+    /// The number of keys below `key` or up to it. `is_counted` is the comparison with `key`.
+    fn count_keys(&self, key: &[u8], is_counted: impl Fn(&[u8]) -> bool) -> usize {
         match self.compare_prefix(key) {
             Ordering::Less => return 0,
             Ordering::Greater => return self.len(),
@@ -419,12 +422,7 @@ impl<T: Keyed> Row<T> {
         // The items with a lower head are below `key`, whatever the rest of their keys.
         let certain = self.items.partition_point(|item| item.head < wanted);
         // Only the keys with the same eight bytes are read.
-        let is_below = |item: &&Item<T>| {
-            if item.head != wanted {
-                return false;
-            }
-            if or_equal { item.content.key() <= key } else { item.content.key() < key }
-        };
+        let is_below = |item: &&Item<T>| item.head == wanted && is_counted(item.content.key());
         certain + self.items[certain..].iter().take_while(is_below).count()
     }
 

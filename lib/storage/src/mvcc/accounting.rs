@@ -236,7 +236,9 @@ pub(super) fn visit_by_age(
 ) -> Result<(), StoreError> {
     for entry in reader.scan_heads(Space::Current, Span::ALL, Direction::Forward) {
         let (key, head) = entry?;
-        visit(&key, encoded_bytes(&key, Space::Current, head.bytes)? + head.omitted_bytes as i64, false);
+        let bytes = encoded_bytes(&key, Space::Current, head.bytes)? + head.omitted_bytes as i64;
+        let is_history = false;
+        visit(&key, bytes, is_history);
     }
     for entry in reader.scan_heads(Space::Log, Span::ALL, Direction::Forward) {
         let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
@@ -247,7 +249,8 @@ pub(super) fn visit_by_age(
         let own = if change.deleted { deletion_bytes(&change.key) } else { 0 };
         let bytes = older + own;
         if bytes > 0 {
-            visit(&change.key, bytes, true);
+            let is_history = true;
+            visit(&change.key, bytes, is_history);
         }
     }
     Ok(())

@@ -28,7 +28,8 @@ impl Census {
     }
 
     pub(super) fn add(&mut self, key: &[u8], bytes: i64) {
-        self.sums.add(key, bytes, false);
+        let may_roll_back = false;
+        self.sums.add(key, bytes, may_roll_back);
         self.sample.add(bytes.unsigned_abs(), || Bytes::copy_from_slice(key));
         while self.sample.keys.len() > SAMPLE_KEYS_MAX || self.sample.key_bytes > SAMPLE_BYTES_MAX {
             self.sample.thin_out();

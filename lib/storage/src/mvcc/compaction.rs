@@ -124,8 +124,7 @@ impl<K: Kv> Store<K> {
     /// Makes one step of the sweep, or changes nothing. A step that meets damage is repeated, and
     /// must not subtract a size from the quota's sum twice.
     fn sweep_or_roll_back(&mut self, span: Span, changes_max: usize) -> Result<SweepStep, StoreError> {
-        let may_roll_back = true;
-        self.overlay.begin(may_roll_back);
+        self.overlay.begin_with_undo_log();
         // The sweep passes gaps in `Log`, where changes may be missing, and does without them.
         self.overlay.ignored = Ignored::Log;
         let result = self.sweep_changes(span.clone(), changes_max);
@@ -200,7 +199,7 @@ impl<K: Kv> Store<K> {
         }
 
         for entry in deleted_entries {
-            let (key, value) = self.overlay.whole(entry)?;
+            let (key, value) = self.overlay.complete_to_supersede(entry)?;
             expand_key(&mut self.overlay, &self.state, &key, value, position)?;
         }
 
@@ -230,7 +229,7 @@ impl<K: Kv> Store<K> {
         if let Some(pointer) = change.previous
             && (!watchable || pointer.position.main < change.position.main)
         {
-            let bytes = match self.overlay.superseded.take(change.position) {
+            let bytes = match self.overlay.superseded_sizes.take(change.position) {
                 Some(bytes) => bytes,
                 None => superseded_bytes(&self.overlay, &change.key, pointer)?,
             };

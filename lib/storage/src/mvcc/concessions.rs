@@ -36,7 +36,7 @@ impl<K> Overlay<K> {
             return;
         }
         let span = span();
-        if self.gaps.check(Space::Current, &span).is_err() {
+        if self.gaps.overlaps(Space::Current, &span) {
             self.concessions.passed.push(span);
         }
     }
@@ -74,7 +74,7 @@ impl<K: Kv> Store<K> {
         if !self.overlay.gaps.contains(Space::Current, key) {
             return false;
         }
-        if matches!(self.overlay.newest(key, false), Ok(Some(_))) {
+        if matches!(self.overlay.newest_head(key), Ok(Some(_))) {
             return false;
         }
 
@@ -145,8 +145,7 @@ impl<K: Kv> Store<K> {
         let tolerance = self.overlay.tolerance;
         let replaced = Vec::from_iter(passed.iter().filter(|span| self.is_replaced_key(span)));
         for span in deleted.iter().chain(replaced).filter(|span| !span.is_empty()) {
-            let overlaps_gap = self.overlay.gaps.check(Space::Current, span).is_err();
-            if overlaps_gap {
+            if self.overlay.gaps.overlaps(Space::Current, span) {
                 self.overlay.gaps.close(Space::Current, span);
                 if tolerance >= Tolerance::LastCopy {
                     self.counts.recount(&mut self.overlay, span);
@@ -184,7 +183,7 @@ impl<K: Kv> Store<K> {
         if !self.overlay.gaps.of(Space::Current).any(|gap| gap.span == *span) {
             return false;
         }
-        let newest = self.overlay.without_guesses(|overlay| overlay.newest(&span.start, false));
+        let newest = self.overlay.without_guesses(|overlay| overlay.newest_head(&span.start));
         matches!(newest, Ok(Some(_)))
     }
 

@@ -92,6 +92,11 @@ impl CopyCursor {
         Self { base: 0, next: Place::before(revision.clamp(0, REVISION_MAX) + 1) }
     }
 
+    /// Where the page begins that is read with this cursor.
+    pub(super) fn place(&self) -> &Place {
+        &self.next
+    }
+
     /// The revision from which the source must have the history, for the rest of the copy.
     pub fn oldest_needed(&self) -> Revision {
         match self.next {
@@ -186,20 +191,20 @@ impl<S: Reader> View<S> {
     ) -> Result<Bytes, StoreError> {
         let mut page = PageWriter::new(span, cursor);
         let add = |key: &[u8], position, version: Option<&Version>| page.add(key, position, version);
-        let mut next = self.visit_page(parts, cursor, until, bytes_max, add)?;
+        let mut following = self.visit_page(parts, cursor, until, bytes_max, add)?;
 
         // `visit_page` goes on to the changes when the keys of the first part have ended. But if
         // the span has further keys that may have older versions, the cursor must stay among them.
-        let has_left_keys = cursor.next_key().is_some() && next.next_key().is_none();
+        let has_left_keys = cursor.next_key().is_some() && following.next_key().is_none();
         let may_have_older_versions = cursor.base > FIRST_CHANGE;
         if has_left_keys
             && may_have_older_versions
             && let Some(end) = parts.first().and_then(|part| part.end.as_ref())
             && span.contains(end)
         {
-            next.next = Place::Key(end.clone());
+            following.next = Place::Key(end.clone());
         }
-        Ok(page.finish(&next))
+        Ok(page.finish(&following))
     }
 
     /// Visits the key, position and version of each change of a page. Returns the next cursor.
@@ -376,13 +381,13 @@ impl CopyPage {
     /// cursor among the changes. It ends where the shortest of them ends. `None` if they do not
     /// belong together.
     pub fn merge(pages: &[CopyPage]) -> Option<Bytes> {
-        let CopyPage { span, cursor, next, .. } = pages.iter().min_by_key(|page| &page.next.next)?;
+        let CopyPage { span, cursor, next, .. } = pages.iter().min_by_key(|page| page.next.place())?;
         let belong_together = pages.iter().all(|page| page.span == *span && page.cursor == *cursor);
         if cursor.next_key().is_some() || !belong_together {
             return None;
         }
 
-        let is_included = |change: &CopiedChange| Place::at(change.position, &change.key) < next.next;
+        let is_included = |change: &CopiedChange| Place::at(change.position, &change.key) < *next.place();
         let mut changes = Vec::new();
         for page in pages {
             changes.extend(&page.changes[..page.changes.partition_point(is_included)]);

@@ -31,7 +31,7 @@ use super::{
     copy::{CopiedChange, CopyPage, Place},
     import::COMPACTED_VERSION,
     key_counts::CountChange,
-    record::{LoggedChange, Position, Version, attachment_key, damaged, milestone_key},
+    record::{CurrentVersion, LoggedChange, Position, Version, attachment_key, damaged, milestone_key},
     state::{FIRST_CHANGE, REVISION_MAX},
     versions::{expand_key, supersede},
 };
@@ -93,7 +93,7 @@ impl<K: Kv> Store<K> {
         }
 
         // This drops the undo log.
-        self.overlay.begin(false);
+        self.overlay.begin_without_undo_log();
         self.counts.update(&mut self.overlay, &created_or_deleted)?;
         // The page may have added changes to a position that is swept in part, so the sweep goes
         // back to the beginning of that position.
@@ -148,33 +148,33 @@ impl<K: Kv> Store<K> {
         }
 
         // The furthest place at which the page may end.
-        let last = match cursor.next {
+        let last = match cursor.place() {
             Place::Key(_) => Place::before(base),
             Place::Change(..) if self.imports_later_pages => Place::before(REVISION_MAX),
             Place::Change(..) => Place::before(self.state.revision + 1),
         };
-        let page_start = &cursor.next;
-        let page_end = &next.next;
+        let page_start = cursor.place();
+        let page_end = next.place();
         if next.base != base || page_end < page_start || *page_end > last {
             return Err(refused("a page that ends within the store's revisions", "another end"));
         }
         check_changes(page)
     }
 
-    /// The version that a change supersedes, decoded and as it is in `Current`; `None` if the key
-    /// does not exist. Fails unless the change follows that version.
+    /// The version that a change supersedes; `None` if the key does not exist. Fails unless the
+    /// change follows that version.
     fn previous_of(
         &mut self,
         change: &CopiedChange,
         base: Revision,
-    ) -> Result<Option<(Version, Bytes)>, StoreError> {
+    ) -> Result<Option<CurrentVersion>, StoreError> {
         let CopiedChange { key, position, version } = change;
         let previous = self.read_superseded(key, *position)?;
 
         // A key's versions are numbered from 1. A deletion has no number.
         let number = version.as_ref().map(|version| version.version);
         let follows = match &previous {
-            Some((previous, _)) => {
+            Some(CurrentVersion { decoded: previous, .. }) => {
                 previous.position < *position && number.is_none_or(|number| number == previous.version + 1)
             }
             // The version before a change at the base is compacted.
@@ -190,8 +190,8 @@ impl<K: Kv> Store<K> {
         Ok(previous)
     }
 
-    /// Reads the newest version of `key` for a change at `position`, decoded and as it is in
-    /// `Current`; `None` if the key does not exist.
+    /// Reads the newest version of `key` for a change at `position`; `None` if the key does not
+    /// exist.
     ///
     /// The value may be left out if the version is not going to be kept. Its bytes are then
     /// subtracted from the quota's sum here, because [`Store::write_change`] cannot see them.
@@ -199,11 +199,11 @@ impl<K: Kv> Store<K> {
         &mut self,
         key: &Bytes,
         position: Position,
-    ) -> Result<Option<(Version, Bytes)>, StoreError> {
+    ) -> Result<Option<CurrentVersion>, StoreError> {
         // A version that is not kept needs no read of its value.
         let needs_value = !self.state.is_swept(position) || !self.overlay.tombstones.is_empty();
         let head = if needs_value {
-            self.overlay.newest(key, true)?.map(Head::from)
+            self.overlay.newest_entry(key)?.map(Head::from)
         } else {
             self.overlay.get_head(Space::Current, key)?
         };
@@ -215,19 +215,19 @@ impl<K: Kv> Store<K> {
             expand_key(&mut self.overlay, &self.state, key, value, deletion)?;
             return Ok(None);
         }
-        let decoded = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
+        let current = CurrentVersion::decode(value)?;
         self.overlay.account(key, -(omitted_bytes as i64));
-        Ok(Some((decoded, value)))
+        Ok(Some(current))
     }
 
-    /// Writes a change on top of the key's `previous` version, decoded and as it is in `Current`.
-    pub(super) fn write_change(&mut self, change: CopiedChange, previous: Option<(Version, Bytes)>) {
+    /// Writes a change on top of the key's `previous` version.
+    pub(super) fn write_change(&mut self, change: CopiedChange, previous: Option<CurrentVersion>) {
         let CopiedChange { key, position, version } = change;
         let overlay = &mut self.overlay;
         let state = &self.state;
 
         // The lease 0 means that there is none.
-        let old_lease = previous.as_ref().map_or(0, |(previous, _)| previous.lease);
+        let old_lease = previous.as_ref().map_or(0, |previous| previous.decoded.lease);
         let new_lease = version.as_ref().map_or(0, |version| version.lease);
         if old_lease != new_lease && old_lease != 0 {
             overlay.remove(Space::LeaseKey, attachment_key(old_lease, &key));
@@ -236,7 +236,7 @@ impl<K: Kv> Store<K> {
             overlay.put(Space::LeaseKey, attachment_key(new_lease, &key), Bytes::new());
         }
 
-        let previous_bytes = previous.as_ref().map_or(0, |(previous, _)| version_bytes(&key, previous));
+        let previous_bytes = previous.as_ref().map_or(0, |previous| version_bytes(&key, &previous.decoded));
         overlay.account(&key, version.as_ref().map_or(0, |version| version_bytes(&key, version)));
         // The sweep has passed this change, so only its result is kept.
         if state.is_swept(position) {
@@ -249,8 +249,10 @@ impl<K: Kv> Store<K> {
         // So if it has passed this change, the previous version is kept only if it is of the same
         // revision.
         let pointer = match previous {
-            Some((previous, value)) if position >= state.swept || previous.position.main == position.main => {
-                supersede(overlay, state, &previous, value)
+            Some(CurrentVersion { decoded, entry })
+                if position >= state.swept || decoded.position.main == position.main =>
+            {
+                supersede(overlay, state, &decoded, entry)
             }
             _ => COMPACTED_VERSION,
         };
@@ -282,7 +284,7 @@ fn check_changes(page: &CopyPage) -> Result<(), StoreError> {
     let CopyPage { span, cursor, changes, next } = page;
     let mut previous_place: Option<Place> = None;
     for CopiedChange { key, position, version } in changes {
-        let (place, revisions) = match cursor.next {
+        let (place, revisions) = match cursor.place() {
             Place::Key(_) if version.is_some() => (Place::Key(key.clone()), FIRST_CHANGE..cursor.base),
             Place::Key(_) => return Err(refused("a version", "a deletion")),
             Place::Change(..) => (Place::at(*position, key), FIRST_CHANGE..REVISION_MAX),
@@ -291,7 +293,7 @@ fn check_changes(page: &CopyPage) -> Result<(), StoreError> {
             && check_key(key).is_ok()
             && revisions.contains(&position.main)
             && version.as_ref().is_none_or(|version| (1..REVISION_MAX).contains(&version.version));
-        let is_in_page = cursor.next <= place && place < next.next;
+        let is_in_page = *cursor.place() <= place && place < *next.place();
         let ascends = previous_place.is_none_or(|previous| previous < place);
         if !(is_valid && is_in_page && ascends) {
             return Err(refused("the changes of the span in order", &describe(key, *position)));

@@ -148,7 +148,7 @@ impl<K: Kv> Store<K> {
             }
         }
         match self.kept_through(wanted) {
-            Some(through) => self.overlay.kept_values.through = through,
+            Some(revision) => self.overlay.kept_values.up_to_revision = revision,
             None => self.overlay.kept_values.failed_at = Some(self.state.revision),
         }
         Ok(true)
@@ -186,7 +186,7 @@ impl<K: Kv> Store<K> {
     /// Lets operations supersede unreadable values without an original, as in a scratch copy.
     #[doc(hidden)]
     pub fn keep_no_values(&mut self) {
-        self.overlay.kept_values.through = Revision::MAX;
+        self.overlay.kept_values.up_to_revision = Revision::MAX;
     }
 
     /// The damage as of the last [`Store::review_damage`] and the repairs since.
@@ -276,7 +276,7 @@ impl<K: Kv> Store<K> {
     pub(super) fn review_originals(&mut self) {
         if !self.overlay.has_originals {
             if !self.is_damaged() {
-                self.overlay.kept_values.through = 0;
+                self.overlay.kept_values.up_to_revision = 0;
             }
             return;
         }

@@ -90,12 +90,12 @@ pub(super) struct Concessions {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct KeptValues {
     /// The versions up to this revision are kept. It is `Revision::MAX` if none needs to be kept.
-    pub through: Revision,
+    pub up_to_revision: Revision,
     /// Set if the disk had no room for an original. While the store stays at this revision, an
     /// operation may go on without one, because it may be what makes room.
     pub waived_at: Option<Revision>,
-    /// The revision of a version after `through`. An operation has failed to supersede it, and
-    /// waits for an original that has it.
+    /// The revision of a version after `up_to_revision`. An operation has failed to supersede it,
+    /// and waits for an original that has it.
     pub wanted: Option<Revision>,
     /// The store's revision when the last attempt to make an original failed, unless the reason was
     /// a lack of room.

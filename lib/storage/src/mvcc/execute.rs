@@ -41,6 +41,7 @@ use super::{
         split_lease_key,
     },
     state::{State, Window},
+    version_cache::Reading,
     versions::{as_damage, expand_key, newest_version, newest_without_value, supersede},
 };
 use crate::kv::{Direction, Entry, Head, HeadReader, Reader, Space, Span};
@@ -72,6 +73,23 @@ pub(super) struct Executed {
     pub events: Vec<Event>,
     /// The keys that it has created or deleted, in order.
     pub created_or_deleted: Vec<CountChange>,
+}
+
+/// What a change does with the previous version of its key.
+#[derive(Clone, Copy)]
+enum PreviousUse {
+    Unused,
+    /// The client has asked for it, so it belongs in the answer.
+    Returned,
+    /// The change cannot be made without it, because it keeps the value or the lease.
+    Required,
+}
+
+impl PreviousUse {
+    /// For a change that can be made without it, and whose request has this `prev_kv`.
+    fn returned_if(prev_kv: bool) -> Self {
+        if prev_kv { Self::Returned } else { Self::Unused }
+    }
 }
 
 impl<'a, K: Reader> Execution<'a, K> {
@@ -118,9 +136,9 @@ impl<'a, K: Reader> Execution<'a, K> {
 
     pub fn put(&mut self, request: &PutRequest) -> Result<PutResponse, StoreError> {
         check_key(&request.key)?;
-        let with_value = request.ignore_value || self.needs_previous_value(request.prev_kv);
+        let reading = self.reading_for(request.ignore_value || request.prev_kv);
         // Both are the key's newest version: decoded, and encoded as in `Current`.
-        let (previous, replaced) = self.newest(&request.key, with_value)?.unzip();
+        let (previous, replaced) = self.newest(&request.key, reading)?.unzip();
         self.concede_for_put(request, previous.as_ref())?;
         // For a put on its own, etcd checks the lease before the key. In a transaction it does the
         // reverse, and `check_path_puts` has made both checks already.
@@ -176,7 +194,12 @@ impl<'a, K: Reader> Execution<'a, K> {
         }
         if previous.is_none() {
             let needs_previous = request.ignore_value || request.ignore_lease;
-            self.pass_missing(&request.key, needs_previous, request.prev_kv)?;
+            let previous_use = if needs_previous {
+                PreviousUse::Required
+            } else {
+                PreviousUse::returned_if(request.prev_kv)
+            };
+            self.pass_missing(&request.key, previous_use)?;
         }
         Ok(())
     }
@@ -230,7 +253,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         if !request.range.is_single() {
             self.pass_range(request);
         } else if deleted == 0 {
-            self.pass_missing(&request.range.key, false, request.prev_kv)?;
+            self.pass_missing(&request.range.key, PreviousUse::returned_if(request.prev_kv))?;
         }
         // No key of the range exists any more, so a gap there can be closed.
         self.overlay.note_deleted(|| request.range.span());
@@ -260,23 +283,23 @@ impl<'a, K: Reader> Execution<'a, K> {
         if self.overlay.get(Space::Lease, &lease_key(id))?.is_none() {
             return Err(StoreError::LeaseNotFound(id));
         }
+        let returns_previous = false;
         for key in attached_keys(&self.overlay.live(), id)?.into_iter().filter(|key| is_held(key)) {
-            match self.newest(&key, self.needs_previous_value(false))? {
+            match self.newest(&key, self.reading_for(returns_previous))? {
                 Some((version, value)) if version.lease == id => {
-                    self.delete_key(key, value.bytes, false)?;
+                    self.delete_key(key, value.bytes, returns_previous)?;
                 }
                 // A key that was lost and created again may have its old attachment, too.
                 Some(_) => {}
                 // The lease lists a key that has no version, so the key was lost.
                 None => {
-                    self.pass_missing(&key, false, false)?;
+                    self.pass_missing(&key, PreviousUse::Unused)?;
                     self.overlay.note_deleted(|| KeyRange::key(key).span());
                 }
             }
         }
 
-        let has_lost_attachments =
-            self.overlay.gaps.check(Space::LeaseKey, &Span::prefix(lease_key(id))).is_err();
+        let has_lost_attachments = self.overlay.gaps.overlaps(Space::LeaseKey, &Span::prefix(lease_key(id)));
         if has_lost_attachments && !self.overlay.must_change_nothing() {
             // Any lost key may have had this lease.
             self.overlay.note_passed(|| Span::ALL);
@@ -303,24 +326,22 @@ impl<'a, K: Reader> Execution<'a, K> {
         self.run_path(request, &mut path)
     }
 
-    /// Notes a change of a key that was not found, if it may be missing in a gap. `prev_kv` says
-    /// whether the client has asked for the previous version.
+    /// Notes a change of a key that was not found, if it may be missing in a gap.
     ///
     /// # Errors
-    /// The damage, if the change cannot be made without the previous version (`needs_previous`).
-    fn pass_missing(&mut self, key: &Bytes, needs_previous: bool, prev_kv: bool) -> Result<(), StoreError> {
+    /// The damage, if the change cannot be made without the previous version.
+    fn pass_missing(&mut self, key: &Bytes, previous_use: PreviousUse) -> Result<(), StoreError> {
         // With a lower tolerance, the read of such a key has failed already.
         if self.overlay.tolerance < Tolerance::LastCopy {
             return Ok(());
         }
-        let Err(error) = self.overlay.without_guesses(|overlay| overlay.newest(key, false)) else {
+        let Err(error) = self.overlay.without_guesses(|overlay| overlay.newest_head(key)) else {
             return Ok(());
         };
-        if needs_previous {
-            return Err(error.into());
-        }
-        if prev_kv {
-            self.overlay.concessions.incomplete = Some(error.into());
+        match previous_use {
+            PreviousUse::Required => return Err(error.into()),
+            PreviousUse::Returned => self.overlay.concessions.incomplete = Some(error.into()),
+            PreviousUse::Unused => {}
         }
         self.overlay.note_passed(|| KeyRange::key(key.clone()).span());
         Ok(())
@@ -414,14 +435,14 @@ impl<'a, K: Reader> Execution<'a, K> {
     fn live_versions(&mut self, request: &DeleteRequest) -> Result<Vec<Entry>, StoreError> {
         let keys = &request.range;
         if keys.is_single() {
-            let newest = self.newest(&keys.key, self.needs_previous_value(request.prev_kv))?;
+            let newest = self.newest(&keys.key, self.reading_for(request.prev_kv))?;
             return Ok(newest.map(|(_, value)| (keys.key.clone(), value.bytes)).into_iter().collect());
         }
         // These may be slices of blocks of tables, and keep the blocks in memory. Keys of a range
         // are neighbours in the blocks too, so little else is kept.
         let heads: Result<Vec<_>, _> =
             self.overlay.live().scan_heads(Space::Current, keys.span(), Direction::Forward).collect();
-        heads?.into_iter().map(|entry| self.overlay.whole(entry)).collect()
+        heads?.into_iter().map(|entry| self.overlay.complete_to_supersede(entry)).collect()
     }
 
     /// The damage that has hidden the value of this version; `None` if it has not hidden it.
@@ -432,20 +453,19 @@ impl<'a, K: Reader> Execution<'a, K> {
         is_unread.then(|| error.clone())
     }
 
-    /// Whether the value of a superseded version is needed: if the client has asked for it, or for
-    /// an event.
-    fn needs_previous_value(&self, is_asked: bool) -> bool {
-        is_asked || self.events.is_some()
+    /// How much of a superseded version is read. Its value is needed if the request needs it, or
+    /// for an event.
+    fn reading_for(&self, request_needs_value: bool) -> Reading {
+        Reading::with_value_if(request_needs_value || self.events.is_some())
     }
 
     /// The newest version of `key`, decoded and as it is in `Current`. The value may be missing,
     /// unless it is requested or has to move to `Past`. If a range tombstone has deleted the
     /// version, this writes the key's own deletion, and returns `None`.
-    fn newest(&mut self, key: &Bytes, with_value: bool) -> Result<Option<(Version, Head)>, StoreError> {
-        let head = if with_value {
-            self.overlay.superseded(key)?.map(Head::from)
-        } else {
-            self.overlay.fetch(key, false)?
+    fn newest(&mut self, key: &Bytes, reading: Reading) -> Result<Option<(Version, Head)>, StoreError> {
+        let head = match reading {
+            Reading::WithValue => self.overlay.read_to_supersede(key)?.map(Head::from),
+            Reading::Head => self.overlay.fetch(key, Reading::Head)?,
         };
         let Some(Head { bytes: encoded, omitted_bytes }) = head else { return Ok(None) };
         let version = Version::decode_current(encoded.clone()).map_err(damaged(Space::Current))?;
@@ -453,7 +473,7 @@ impl<'a, K: Reader> Execution<'a, K> {
 
         // The version may move to `Past`, so its value is needed after all.
         if omitted_bytes > 0 && (deletion.is_some() || self.before.pointer_to(&version).in_past) {
-            return self.newest(key, true);
+            return self.newest(key, Reading::WithValue);
         }
         let Some(deletion) = deletion else {
             return Ok(Some((version, Head { bytes: encoded, omitted_bytes })));
@@ -486,7 +506,7 @@ impl<'a, K: Reader> Execution<'a, K> {
 /// too.
 pub(super) fn fetch_compared<K: Reader>(overlay: &mut Overlay<K>, request: &TxnRequest, with_value: bool) {
     if let Some(first) = request.compare.first().filter(|first| first.range.is_single()) {
-        let _ = overlay.fetch(&first.range.key, with_value);
+        let _ = overlay.fetch(&first.range.key, Reading::with_value_if(with_value));
     }
 }
 

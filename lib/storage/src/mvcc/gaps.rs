@@ -20,7 +20,7 @@ use super::{
     encoding::{DecodeError, Decoder, put_signed, put_span},
     record::{LoggedChange, Position, damaged},
 };
-use crate::kv::{Direction, Entry, Head, KvError, Reader, Space, Span, before};
+use crate::kv::{Direction, Entry, Head, KvError, Reader, Space, Span};
 
 /// The `Meta` key of the gaps.
 pub(super) const GAPS_KEY: Bytes = Bytes::from_static(&[5]);
@@ -60,6 +60,11 @@ impl Gaps {
         self.of(space).any(|gap| gap.span.contains(key))
     }
 
+    /// Whether entries of a span may be missing.
+    pub fn overlaps(&self, space: Space, span: &Span) -> bool {
+        self.of(space).any(|gap| gap.span.overlaps(span))
+    }
+
     /// Adds a gap, and merges it with those that it overlaps. All gaps of `Past` are merged into
     /// one, because they fail no read, and only tell the repair where to look.
     pub fn add(&mut self, space: Space, span: Span, until: Revision) {
@@ -80,9 +85,8 @@ impl Gaps {
         let may_divide = self.may_divide();
         let mut left = Vec::new();
         for gap in self.iter() {
-            // The parts of the gap on either side of the span.
-            let below = before(gap.span.clone(), span, Direction::Forward);
-            let above = before(gap.span.clone(), span, Direction::Backward);
+            let below = gap.span.part_below(span);
+            let above = gap.span.part_above(span);
             let would_divide = !below.is_empty() && !above.is_empty();
             if gap.space != space || (would_divide && !may_divide) {
                 left.push(gap.clone());
@@ -139,7 +143,7 @@ impl Gaps {
         let mut met = self.of(space).filter(|gap| gap.span.overlaps(&span));
         let first = if direction == Direction::Forward { met.next() } else { met.next_back() };
         match first {
-            Some(gap) => (before(span.clone(), &gap.span, direction), Some(Err(gap.error()))),
+            Some(gap) => (span.scanned_until(&gap.span, direction), Some(Err(gap.error()))),
             None => (span.clone(), None),
         }
     }

@@ -31,8 +31,8 @@ use super::{
     overlay::Overlay,
     range_tombstones::RangeTombstones,
     record::{
-        Lease, LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, lease_key, meta_key,
-        milestone_key, split, split_lease_key,
+        CurrentVersion, Lease, LoggedChange, Position, Version, VersionPointer, attachment_key, damaged,
+        lease_key, meta_key, milestone_key, split, split_lease_key,
     },
     snapshot::Installer,
     state::{FIRST_CHANGE, REVISION_MAX, STATE_KEY, State},
@@ -293,15 +293,9 @@ impl<T: Reader> ChangeWriter<'_, T> {
             return Err(refused("is not after the one before it"));
         }
 
-        let previous = match self.overlay.newest(&kv.key, true)? {
-            Some(value) => {
-                let version = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
-                Some((version, value))
-            }
-            None => None,
-        };
+        let previous = self.overlay.newest_entry(&kv.key)?.map(CurrentVersion::decode).transpose()?;
         // Versions count from 1, so 0 stands for a key that does not exist.
-        let present_version = previous.as_ref().map_or(0, |(version, _)| version.version);
+        let present_version = previous.as_ref().map_or(0, |previous| previous.decoded.version);
         let is_next = if *deleted { present_version > 0 } else { kv.version == present_version + 1 };
         // Compaction may have removed the version before.
         let may_skip = position.main <= self.state.compacted && (*deleted || kv.version >= 1);
@@ -309,13 +303,13 @@ impl<T: Reader> ChangeWriter<'_, T> {
             return Err(refused("does not follow the key's version before it"));
         }
 
-        if let Some((previous, _)) = &previous
+        if let Some(CurrentVersion { decoded: previous, .. }) = &previous
             && previous.lease != 0
         {
             self.overlay.remove(Space::LeaseKey, attachment_key(previous.lease, &kv.key));
         }
 
-        let replaced = previous.as_ref().map(|(version, _)| version.clone());
+        let replaced = previous.as_ref().map(|previous| previous.decoded.clone());
         // The key may be a slice of a large buffer. A copy lets that be freed.
         let kv = &KeyValue { key: Bytes::copy_from_slice(&kv.key), ..kv.clone() };
         if position.main < self.state.compacted {
@@ -336,14 +330,13 @@ impl<T: Reader> ChangeWriter<'_, T> {
         self.overlay.put(Space::Current, kv.key.clone(), version_of(kv, position).encode_current());
     }
 
-    /// Takes over a change that can be watched. `previous` is the key's present version, decoded
-    /// and as it is in `Current`.
+    /// Takes over a change that can be watched. `previous` is the key's present version.
     fn write_watchable(
         &mut self,
         kv: &KeyValue,
         position: Position,
         deleted: bool,
-        previous: Option<(Version, Bytes)>,
+        previous: Option<CurrentVersion>,
     ) {
         let compacted = self.state.compacted;
         let is_first_version = !deleted && kv.version == 1;
@@ -351,8 +344,10 @@ impl<T: Reader> ChangeWriter<'_, T> {
             _ if is_first_version => None,
             // A change at the compacted revision keeps its previous version only if that is of the
             // same revision.
-            Some((previous, value)) if position.main > compacted || previous.position.main == compacted => {
-                Some(supersede(self.overlay, &self.state, &previous, value))
+            Some(CurrentVersion { decoded, entry })
+                if position.main > compacted || decoded.position.main == compacted =>
+            {
+                Some(supersede(self.overlay, &self.state, &decoded, entry))
             }
             _ => Some(COMPACTED_VERSION),
         };

@@ -31,7 +31,7 @@ impl<K: Kv> Store<K> {
     /// Adds the next changes of the base. After an error it has added none of them.
     pub fn add_base(&mut self, changes: &[KeyChange]) -> Result<(), StoreError> {
         let mut created_or_deleted = Vec::new();
-        self.overlay.begin(true);
+        self.overlay.begin_with_undo_log();
         for change in changes {
             if let Err(error) = self.add_to_base(change, &mut created_or_deleted) {
                 self.overlay.rollback();

@@ -30,7 +30,7 @@ use super::{
     recent_events::RecentEvents,
     record::{EncodedPut, Position, Version, damaged},
     superseded_sizes::SupersededSizes,
-    version_cache::{CAPACITY, VersionCache},
+    version_cache::{CAPACITY, Reading, VersionCache},
 };
 use crate::arena::Arena;
 use crate::kv::{Batch, Direction, Entry, Head, KvError, MemorySnapshot, Reader, Space, Span, merged};
@@ -60,9 +60,9 @@ pub(super) struct Overlay<K> {
     changes: [Changes; Space::COUNT],
     pub cache: VersionCache,
     /// The sizes of the versions that recent puts have superseded, for the sweep.
-    pub superseded: SupersededSizes,
+    pub superseded_sizes: SupersededSizes,
     /// The position of each put of the last operation, and the bytes that it has superseded. The
-    /// next `begin` moves them to `superseded`, unless the operation is rolled back.
+    /// next `begin` moves them to `superseded_sizes`, unless the operation is rolled back.
     superseding: Vec<(Position, i64)>,
     /// The key that the operation has last read from the cache or the engine, and what it found.
     fetched: Option<(Bytes, Option<Head>)>,
@@ -104,8 +104,23 @@ pub(super) struct Overlay<K> {
 struct Undo {
     space: Space,
     key: Bytes,
-    /// The key's entry in [`Changes`]; `None` if it had not been changed since the last batch.
-    before: Option<Option<Bytes>>,
+    before: Former,
+}
+
+/// What [`Changes`] had for a key before a change.
+#[derive(Clone, Debug)]
+enum Former {
+    /// The key had not been changed since the last batch.
+    Unchanged,
+    /// It had been set to this value, or removed for `None`.
+    Changed(Option<Bytes>),
+}
+
+/// What the overlay knows of an entry without reading the engine.
+enum InMemory {
+    /// The entry, or `None` if it is known to be absent.
+    Known(Option<Bytes>),
+    Unknown,
 }
 
 /// Empty caches for so many bytes together.
@@ -115,12 +130,12 @@ pub(super) fn caches(bytes: usize) -> (VersionCache, SupersededSizes) {
 
 impl<K> Overlay<K> {
     pub fn new(engine: K) -> Self {
-        let (cache, superseded) = caches(CAPACITY);
+        let (cache, superseded_sizes) = caches(CAPACITY);
         Self {
             engine,
             changes: Default::default(),
             cache,
-            superseded,
+            superseded_sizes,
             superseding: Vec::new(),
             fetched: None,
             recent: RecentEvents::default(),
@@ -149,12 +164,24 @@ impl<K> Overlay<K> {
         self.sum_bytes_before = self.sum_bytes;
         self.spans.begin();
         for (put, bytes) in self.superseding.drain(..) {
-            self.superseded.push(put, bytes);
+            self.superseded_sizes.push(put, bytes);
         }
         // With damage, the engine's history may differ from what operations have seen.
         if !self.gaps.is_empty() || self.tolerance > Tolerance::Strict {
             self.forget_history();
         }
+    }
+
+    /// Begins an operation that [`Overlay::rollback`] can undo.
+    pub fn begin_with_undo_log(&mut self) {
+        let may_roll_back = true;
+        self.begin(may_roll_back);
+    }
+
+    /// Begins an operation whose changes stay in any case.
+    pub fn begin_without_undo_log(&mut self) {
+        let may_roll_back = false;
+        self.begin(may_roll_back);
     }
 
     /// Notes the size of the version that a put supersedes, unless damage may have cost its value.
@@ -168,11 +195,11 @@ impl<K> Overlay<K> {
     /// operations and sweeps.
     pub fn forget_history(&mut self) {
         self.recent = RecentEvents::default();
-        self.superseded.clear();
+        self.superseded_sizes.clear();
         self.superseding.clear();
     }
 
-    /// Undoes the operation if it was begun with `may_roll_back`. Its concessions go in any case.
+    /// Undoes the operation if it has an undo log. Its concessions go in any case.
     pub fn rollback(&mut self) {
         self.concessions = Concessions::default();
         self.superseding.clear();
@@ -182,8 +209,8 @@ impl<K> Overlay<K> {
         for Undo { space, key, before } in undo.into_iter().rev() {
             let changes = &mut self.changes[space as usize];
             match before {
-                Some(before) => changes.insert(key, before),
-                None => changes.remove(&key),
+                Former::Changed(value) => changes.insert(key, value),
+                Former::Unchanged => changes.remove(&key),
             };
         }
     }
@@ -227,7 +254,7 @@ impl<K> Overlay<K> {
 
         let changes = &mut self.changes[space as usize];
         if let Some(undo) = &mut self.undo {
-            let before = changes.insert(key.clone(), value);
+            let before = changes.insert(key.clone(), value).map_or(Former::Unchanged, Former::Changed);
             undo.push(Undo { space, key, before });
         } else {
             changes.insert(key, value);
@@ -239,28 +266,41 @@ impl<K> Overlay<K> {
         LiveReader { inner: self, tombstones: &self.tombstones }
     }
 
-    /// The entry of `key` in `Current`, whether or not a range tombstone deleted it. Without
-    /// `with_value` the value may be missing. The entry is a copy: keeping it does not keep a block
-    /// of a table in memory.
-    pub fn newest(&self, key: &[u8], with_value: bool) -> Result<Option<Bytes>, KvError>
+    /// The entry of `key` in `Current`, whether or not a range tombstone deleted it. The entry is a
+    /// copy: keeping it does not keep a block of a table in memory.
+    pub fn newest_entry(&self, key: &[u8]) -> Result<Option<Bytes>, KvError>
     where
         K: Reader,
     {
-        if let Some(known) = self.entry_in_memory(Space::Current, key, with_value) {
+        self.newest(key, Reading::WithValue)
+    }
+
+    /// As [`Overlay::newest_entry`], but the value may be missing.
+    pub fn newest_head(&self, key: &[u8]) -> Result<Option<Bytes>, KvError>
+    where
+        K: Reader,
+    {
+        self.newest(key, Reading::Head)
+    }
+
+    fn newest(&self, key: &[u8], reading: Reading) -> Result<Option<Bytes>, KvError>
+    where
+        K: Reader,
+    {
+        if let InMemory::Known(known) = self.entry_in_memory(Space::Current, key, reading) {
             return Ok(known);
         }
-        let found = if with_value {
-            self.engine.get(Space::Current, key)?
-        } else {
-            self.engine.get_beginning(Space::Current, key)?
+        let found = match reading {
+            Reading::WithValue => self.engine.get(Space::Current, key)?,
+            Reading::Head => self.engine.get_beginning(Space::Current, key)?,
         };
         self.fail_if_lost(Space::Current, key, found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
-    /// As [`Overlay::newest`] without the value, but it remembers the entry for the operation's
-    /// next reads of the key: a comparison, a put and a move to `Past` each need it. If `is_wanted`
-    /// is set, the value is included where that costs no further read.
-    pub fn fetch(&mut self, key: &Bytes, is_wanted: bool) -> Result<Option<Head>, KvError>
+    /// As [`Overlay::newest_head`], but it remembers the entry for the operation's next reads of
+    /// the key: a comparison, a put and a move to `Past` each need it. Even `Reading::WithValue`
+    /// includes the value only where that costs no further read.
+    pub fn fetch(&mut self, key: &Bytes, reading: Reading) -> Result<Option<Head>, KvError>
     where
         K: Reader,
     {
@@ -272,9 +312,9 @@ impl<K> Overlay<K> {
         }
 
         let copy = |head: Head| Head { bytes: Bytes::copy_from_slice(&head.bytes), ..head };
-        let head = match self.cache.get(key, is_wanted) {
+        let head = match self.cache.get(key, reading) {
             // Remembering a cached entry would cost as much as finding it in the cache again.
-            Some(cached) if !is_wanted => return Ok(Some(cached)),
+            Some(cached) if reading == Reading::Head => return Ok(Some(cached)),
             Some(cached) => Some(cached),
             None => {
                 let found = self.engine.get_head(Space::Current, key)?.map(copy);
@@ -287,15 +327,15 @@ impl<K> Overlay<K> {
         Ok(head)
     }
 
-    /// As [`Overlay::newest`] with the value, for a version that is superseded. If the tolerance
+    /// As [`Overlay::newest_entry`], for a version that is about to be superseded. If the tolerance
     /// allows it, a damaged value is left out, and noted as unread. If its error may pass, the
     /// value might be read later, so an original must have it first. Until then this fails, and
     /// asks for one.
-    pub fn superseded(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError>
+    pub fn read_to_supersede(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError>
     where
         K: Reader,
     {
-        let error = match self.newest(key, true) {
+        let error = match self.newest_entry(key) {
             Ok(found) => return Ok(found),
             Err(error) => error,
         };
@@ -307,9 +347,9 @@ impl<K> Overlay<K> {
             return Err(error);
         }
 
-        let Some(head) = self.newest(key, false)? else { return Err(error) };
+        let Some(head) = self.newest_head(key)? else { return Err(error) };
         let position = Version::decode_position(&head).map_err(damaged(Space::Current))?;
-        let is_kept = position.main <= self.kept_values.through;
+        let is_kept = position.main <= self.kept_values.up_to_revision;
         // The need is waived if the disk had no room for an original.
         let is_waived = self.kept_values.waived_at.is_some();
         if needs_original && !is_kept && !is_waived {
@@ -323,12 +363,12 @@ impl<K> Overlay<K> {
         Ok(Some(head))
     }
 
-    /// As [`Overlay::superseded`], for an entry of which a scan has read the head.
-    pub fn whole(&mut self, (key, head): (Bytes, Head)) -> Result<Entry, StoreError>
+    /// As [`Overlay::read_to_supersede`], for an entry of which a scan has read the head.
+    pub fn complete_to_supersede(&mut self, (key, head): (Bytes, Head)) -> Result<Entry, StoreError>
     where
         K: Reader,
     {
-        let whole = if head.omitted_bytes == 0 { None } else { self.superseded(&key)? };
+        let whole = if head.omitted_bytes == 0 { None } else { self.read_to_supersede(&key)? };
         Ok((key, whole.unwrap_or(head.bytes)))
     }
 
@@ -354,7 +394,7 @@ impl<K> Overlay<K> {
 
     /// Keeps the originals from bringing back the versions of a span from before a revision.
     pub fn record_deletion(&mut self, span: &Span, before: Revision) {
-        if self.has_originals && self.gaps.check(Space::Current, span).is_err() {
+        if self.has_originals && self.gaps.overlaps(Space::Current, span) {
             let (record, content) = Deletions::record_of_range(span, before);
             self.put(Space::Meta, record, content);
         }
@@ -418,31 +458,35 @@ impl<K> Overlay<K> {
         }
     }
 
-    /// The entry, if it is known without reading the engine. `Some(None)` means that it is known to
-    /// be absent.
-    fn entry_in_memory(&self, space: Space, key: &[u8], with_value: bool) -> Option<Option<Bytes>> {
+    /// Looks for an entry in the changes, and then in the copies of what the engine has.
+    fn entry_in_memory(&self, space: Space, key: &[u8], reading: Reading) -> InMemory {
         if let Some(changed) = self.changes[space as usize].get(key) {
-            return Some(changed.clone());
+            return InMemory::Known(changed.clone());
         }
         if space == Space::Current {
-            self.remembered_version(key, with_value)
-        } else if RESIDENT.contains(&space) {
-            self.resident.as_ref()?.get(space, key).ok()
+            self.remembered_version(key, reading)
+        } else if RESIDENT.contains(&space)
+            && let Some(resident) = &self.resident
+        {
+            resident.get(space, key).map_or(InMemory::Unknown, InMemory::Known)
         } else {
-            None
+            InMemory::Unknown
         }
     }
 
     /// The entry in `Current`, if the last fetch or the cache has as much of it as is needed.
-    fn remembered_version(&self, key: &[u8], with_value: bool) -> Option<Option<Bytes>> {
-        let suffices = |head: &Head| !with_value || head.omitted_bytes == 0;
+    fn remembered_version(&self, key: &[u8], reading: Reading) -> InMemory {
+        let suffices = |head: &Head| reading == Reading::Head || head.omitted_bytes == 0;
         match &self.fetched {
-            Some((fetched, None)) if fetched == key => Some(None),
-            Some((fetched, Some(head))) if fetched == key => suffices(head).then(|| Some(head.bytes.clone())),
-            _ => {
-                let head = self.cache.get(key, with_value)?;
-                suffices(&head).then_some(Some(head.bytes))
-            }
+            Some((fetched, found)) if fetched == key => match found {
+                None => InMemory::Known(None),
+                Some(head) if suffices(head) => InMemory::Known(Some(head.bytes.clone())),
+                Some(_) => InMemory::Unknown,
+            },
+            _ => match self.cache.get(key, reading) {
+                Some(head) if suffices(&head) => InMemory::Known(Some(head.bytes)),
+                _ => InMemory::Unknown,
+            },
         }
     }
 
@@ -492,23 +536,23 @@ impl<K> Overlay<K> {
 
 impl<K: Reader> Reader for Overlay<K> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        match self.entry_in_memory(space, key, true) {
-            Some(known) => Ok(known),
-            None => self.fail_if_lost(space, key, self.engine.get(space, key)?),
+        match self.entry_in_memory(space, key, Reading::WithValue) {
+            InMemory::Known(known) => Ok(known),
+            InMemory::Unknown => self.fail_if_lost(space, key, self.engine.get(space, key)?),
         }
     }
 
     fn get_beginning(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        match self.entry_in_memory(space, key, false) {
-            Some(known) => Ok(known),
-            None => self.fail_if_lost(space, key, self.engine.get_beginning(space, key)?),
+        match self.entry_in_memory(space, key, Reading::Head) {
+            InMemory::Known(known) => Ok(known),
+            InMemory::Unknown => self.fail_if_lost(space, key, self.engine.get_beginning(space, key)?),
         }
     }
 
     fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
-        match self.entry_in_memory(space, key, true) {
-            Some(known) => Ok(known.map(Head::from)),
-            None => self.fail_if_lost(space, key, self.engine.get_head(space, key)?),
+        match self.entry_in_memory(space, key, Reading::WithValue) {
+            InMemory::Known(known) => Ok(known.map(Head::from)),
+            InMemory::Unknown => self.fail_if_lost(space, key, self.engine.get_head(space, key)?),
         }
     }
 
@@ -594,7 +638,7 @@ mod tests {
             let batch = overlay.take_batch();
             overlay.engine.write(batch).unwrap();
             apply(&mut overlay, &mut model, &kept);
-            overlay.begin(true);
+            overlay.begin_with_undo_log();
             apply(&mut overlay, &mut model.clone(), &undone);
             overlay.rollback();
 

@@ -22,6 +22,7 @@ use super::{
     execute::{Execution, check_lease, compare_holds, fetch_compared},
     recent_events::RecentEvents,
     state::Window,
+    store::TakenBack,
     versions::newest_without_value,
 };
 use crate::kv::{Kv, Span};
@@ -100,13 +101,16 @@ impl<K: Kv> Store<K> {
         };
 
         // A fatal error, such as damage, undoes the operation. If it must be repeated after a
-        // repair, `take_back` fails, and no revision is taken. Otherwise it counts as refused. The
+        // repair, this call fails, and no revision is taken. Otherwise it counts as refused. The
         // error of a skipped operation looks fatal too, but nothing has to be undone.
         if !is_skipped
             && let Err(error) = &applied.parts
             && error.is_fatal()
         {
-            self.take_back(before, error.clone())?;
+            let taken_back = self.take_back(before, error);
+            if matches!(taken_back, TakenBack::NotApplied) {
+                return Err(error.clone());
+            }
             applied.events = Vec::new();
             applied.later = None;
         }

@@ -199,7 +199,8 @@ fn answer<R: Reader>(
         if request.count_only {
             return Ok(RangeResponse { count: i64::from(found.is_some()), ..RangeResponse::default() });
         }
-        return collect(found.into_iter(), request, false, |_| Ok(0));
+        let backward = false;
+        return collect(found.into_iter(), request, backward, |_| Ok(0));
     }
 
     if request.count_only {

@@ -183,6 +183,20 @@ impl<B: Input> Version<B> {
     }
 }
 
+/// The newest version of a key, which a change is about to supersede.
+pub(super) struct CurrentVersion {
+    pub decoded: Version,
+    /// The entry in `Current` from which it was decoded.
+    pub entry: Bytes,
+}
+
+impl CurrentVersion {
+    pub fn decode(entry: Bytes) -> Result<Self, StoreError> {
+        let decoded = Version::decode_current(entry.clone()).map_err(damaged(Space::Current))?;
+        Ok(Self { decoded, entry })
+    }
+}
+
 /// The location of a superseded version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct VersionPointer {
@@ -193,6 +207,11 @@ pub(super) struct VersionPointer {
 }
 
 impl VersionPointer {
+    /// The two places that the version at a position may have: in `Past`, and in `Log`.
+    pub fn candidates(position: Position) -> [Self; 2] {
+        [Self { position, in_past: true }, Self { position, in_past: false }]
+    }
+
     /// The value of a `Milestone` entry.
     pub fn encode_milestone(self) -> Bytes {
         let mut out = vec![FORMAT];

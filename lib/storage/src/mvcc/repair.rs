@@ -93,7 +93,8 @@ impl<K: Kv> Store<K> {
         self.repair.hold(held);
         // A compaction may have ended some of the damage that was postponed.
         if self.repair.retried_at != self.state.compacted {
-            self.retry_repairs(true);
+            let asks_again = true;
+            self.retry_repairs(asks_again);
         }
 
         // While a question is open, no step is taken, and that question is asked again.
@@ -166,13 +167,13 @@ impl<K: Kv> Store<K> {
         let repair = &mut self.repair;
         match repair.asked.take() {
             Some(Question::Versions(wanted)) => {
-                // If `after_step` is set, the question is from the walk, which then skips its
-                // present step. Otherwise it is about damaged values.
+                // If the question is from the walk, that skips its present step. Otherwise it is
+                // about damaged values.
                 if let Some(walk) = &mut repair.walk
-                    && let Some(after_step) = walk.after_step.take()
+                    && let Some(question) = walk.question.take()
                 {
-                    walk.next = after_step;
-                    walk.is_complete = false;
+                    walk.next = question.skip_to;
+                    walk.has_missed_nothing = false;
                 } else {
                     repair.unanswered = wanted.iter().map(Wanted::entry).collect();
                     repair.pass_value(repair.unanswered.last().cloned());
@@ -236,11 +237,7 @@ impl<K: Kv> Store<K> {
                 let end = self.repair.fill.as_ref()?.changes.end.as_ref();
                 Some(end.map_or(compacted, |end| revision_of(end).min(compacted)))
             }
-            Question::Versions(_) => {
-                let walk = self.repair.walk.as_ref()?;
-                let is_from_walk = walk.after_step.is_some();
-                if is_from_walk { walk.whole_from } else { None }
-            }
+            Question::Versions(_) => self.repair.walk_question()?.whole_without_answer_from,
             Question::Changes { .. } | Question::Keys { .. } => None,
         }
     }
@@ -273,7 +270,7 @@ impl<K: Kv> Store<K> {
         work: impl FnOnce(&mut Self) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         self.flush()?;
-        self.overlay.begin(false);
+        self.overlay.begin_without_undo_log();
         self.overlay.ignored = Ignored::All;
         let before = self.state;
         let gaps_before = self.overlay.gaps.clone();

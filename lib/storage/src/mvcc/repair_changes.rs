@@ -25,7 +25,7 @@ use super::{
     repair_progress::Fill,
     state::State,
 };
-use crate::kv::{Direction, Kv, Reader as _, Space, Span, before};
+use crate::kv::{Kv, Reader as _, Space, Span};
 
 impl<K: Kv> Store<K> {
     /// Asks for the changes of the next gap in `Log`, or closes a part that needs none. Returns
@@ -163,7 +163,7 @@ impl<K: Kv> Store<K> {
 fn advance_fill(fill: &mut Fill, changes: &Span, asked: &Span, answered: Span) {
     // The peer may hold only the beginning of the span of keys. The keys after it become a span of
     // their own.
-    let unanswered = before(asked.clone(), &answered, Direction::Backward);
+    let unanswered = asked.part_above(&answered);
     fill.keys.splice(..1, [answered, unanswered].into_iter().filter(|span| !span.is_empty()));
     fill.next = changes.end.clone().unwrap_or_default();
     // At the end of the gap these keys are done, and the next span of keys begins at its start.

@@ -37,7 +37,7 @@ use super::{
     supply::{Supply, version_of},
     versions::{is_missing, written_version},
 };
-use crate::kv::{Blocks, Direction, Head, Kv, Reader, Space, Span, before};
+use crate::kv::{Blocks, Direction, Head, Kv, Reader, Space, Span};
 
 /// The most spans in a list of lost keys.
 const LOST_SPANS_MAX: usize = 256;
@@ -130,7 +130,8 @@ impl<K: Kv> Store<K> {
             Ok(Supplied { restored: values + keys.restored, ..keys })
         });
         // The postponed values and gaps are tried again.
-        self.retry_repairs(true);
+        let asks_again = true;
+        self.retry_repairs(asks_again);
         supplied
     }
 
@@ -214,7 +215,7 @@ impl<K: Kv> Store<K> {
     /// has a record of its deletion.
     fn has_lost_nothing_since(&self, original: &View<K::Snapshot>, loss: &Loss) -> bool {
         let is_accounted_for = |(key, head): (Bytes, Head)| {
-            let is_there = self.overlay.newest(&key, false).is_ok_and(|newest| newest.is_some());
+            let is_there = self.overlay.newest_head(&key).is_ok_and(|newest| newest.is_some());
             is_there
                 || Version::decode_current(head.bytes)
                     .is_ok_and(|version| loss.deletions.contains(&key, &version))
@@ -304,9 +305,7 @@ impl<K: Kv> Store<K> {
                     }
                 }
                 // It stays lost only if the store has no newest version of it.
-                Fate::Unknown if self.overlay.newest(key, false)?.is_none() => {
-                    unknown.push(Span::of_key(key))
-                }
+                Fate::Unknown if self.overlay.newest_head(key)?.is_none() => unknown.push(Span::of_key(key)),
                 Fate::Unknown | Fate::Deleted => {}
             }
         }
@@ -322,12 +321,11 @@ impl<K: Kv> Store<K> {
             if !self.overlay.gaps.may_divide() {
                 return;
             }
-            let known = before(gap.clone(), key, Direction::Forward);
+            let known = gap.part_below(key);
             if !known.is_empty() {
                 self.close_keys(&known);
             }
-            // Seen backward, the part before the key is the rest of the gap after it.
-            gap = before(gap, key, Direction::Backward);
+            gap = gap.part_above(key);
         }
         if !gap.is_empty() {
             self.close_keys(&gap);

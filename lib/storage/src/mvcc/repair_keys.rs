@@ -23,7 +23,7 @@ use super::{
     repair_originals::OriginalKeys,
     state::State,
 };
-use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span, before, successor};
+use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span, successor};
 
 impl<K: Kv> Store<K> {
     /// Restores the next missing keys that an original has. Returns whether any were left to try.
@@ -125,7 +125,7 @@ impl<K: Kv> Store<K> {
             let entry = version.encode_current();
             let is_missing = !self.is_deletion_logged(&key, &entry)?
                 && self.overlay.gaps.contains(Space::Current, &key)
-                && self.overlay.newest(&key, false)?.is_none();
+                && self.overlay.newest_head(&key)?.is_none();
             if is_missing {
                 if version.lease != 0 {
                     self.overlay.put(Space::LeaseKey, attachment_key(version.lease, &key), Bytes::new());
@@ -174,7 +174,7 @@ impl<K: Kv> Store<K> {
         for entry in self.overlay.scan(Space::LeaseKey, Span::ALL, Direction::Forward) {
             let (attachment, _) = entry?;
             let (_, key) = split_lease_key(attachment.clone()).map_err(damaged(Space::LeaseKey))?;
-            if span.contains(&key) && self.overlay.newest(&key, false)?.is_none() {
+            if span.contains(&key) && self.overlay.newest_head(&key)?.is_none() {
                 unused.push(attachment);
             }
         }
@@ -234,12 +234,11 @@ impl<K: Kv> Store<K> {
 fn first_foreign(span: &Span, held: &[Span]) -> Option<Span> {
     let mut rest = span.clone();
     for own in held.iter().filter(|own| own.overlaps(span)) {
-        let head = before(rest.clone(), own, Direction::Forward);
+        let head = rest.part_below(own);
         if !head.is_empty() {
             return Some(head);
         }
-        // A backward scan passes the part that lies after `own`.
-        rest = before(rest, own, Direction::Backward);
+        rest = rest.part_above(own);
     }
     Some(rest).filter(|rest| !rest.is_empty())
 }

@@ -354,8 +354,9 @@ impl<S: Reader> View<S> {
     fn version_by_position(&self, key: &[u8], position: Position) -> Option<Version> {
         let reader = &self.snapshot;
         // It is looked for in `Past`, then in `Log`, and last in `Current`.
-        let superseded = |in_past| superseded_version(reader, VersionPointer { position, in_past }).ok();
-        if let Some(version) = superseded(true).or_else(|| superseded(false)) {
+        let [in_past, in_log] = VersionPointer::candidates(position);
+        let superseded = |pointer| superseded_version(reader, pointer).ok();
+        if let Some(version) = superseded(in_past).or_else(|| superseded(in_log)) {
             return Some(version);
         }
         if key.is_empty() {
@@ -475,10 +476,10 @@ impl<S: Reader> View<S> {
         match question {
             Question::Versions(wanted) => wanted.iter().any(|wanted| {
                 let reader = &self.snapshot;
-                let pointer = |in_past| VersionPointer { position: wanted.position, in_past };
+                let [in_past, in_log] = VersionPointer::candidates(wanted.position);
                 let errors = [
-                    superseded_version(reader, pointer(true)).err(),
-                    superseded_version(reader, pointer(false)).err(),
+                    superseded_version(reader, in_past).err(),
+                    superseded_version(reader, in_log).err(),
                     newest_version(reader, &wanted.key).err(),
                 ];
                 errors.iter().flatten().any(StoreError::may_pass)

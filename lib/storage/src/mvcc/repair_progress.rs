@@ -90,20 +90,27 @@ pub(super) struct Fill {
 pub(super) struct Walk {
     /// The gaps that it is for. If they change, it begins anew.
     pub gaps: Vec<Gap>,
-    /// The revision from which the history will be whole. It never falls.
-    pub from: Revision,
+    /// It restores the history from this revision on. The revision never falls.
+    pub restores_from: Revision,
     /// The key of `Log` at which the next step begins.
     pub next: Bytes,
-    /// Where it continues if the question about its present step is postponed; `None` if the open
-    /// question is not from this walk.
-    pub after_step: Option<Bytes>,
-    /// If only compacted history needs some versions of that question, the first revision whose
-    /// history is whole without them.
-    pub whole_from: Option<Revision>,
+    /// Its question about its present step. While a question about versions is open, this is set if
+    /// the walk has asked it, and `None` if it is about damaged values.
+    pub question: Option<WalkQuestion>,
     /// Whether `Log` had no gap when it began, and it has postponed no question.
-    pub is_complete: bool,
+    pub has_missed_nothing: bool,
     /// At its end, it looks for orphans among the swept changes. This is the key of the next one.
     pub next_swept: Bytes,
+}
+
+/// What can be done if nobody answers the question of a walk.
+#[derive(Clone, Debug)]
+pub(super) struct WalkQuestion {
+    /// The key of `Log` at which the walk continues if the question is postponed.
+    pub skip_to: Bytes,
+    /// If only compacted history needs some of the versions, the first revision whose history is
+    /// whole without them. The history before it can be given up.
+    pub whole_without_answer_from: Option<Revision>,
 }
 
 impl Repair {
@@ -145,6 +152,11 @@ impl Repair {
             self.has_read_originals = false;
             self.next_original = Bytes::new();
         }
+    }
+
+    /// The walk's question. It has a meaning only while a question about versions is open.
+    pub fn walk_question(&self) -> Option<&WalkQuestion> {
+        self.walk.as_ref()?.question.as_ref()
     }
 
     /// Whether a gap is to be worked on, because it is not postponed.

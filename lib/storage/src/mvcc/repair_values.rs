@@ -49,7 +49,7 @@ impl<K: Kv> Store<K> {
         let entries =
             self.overlay.scan_heads(Space::Log, rest.clone(), Direction::Forward).take(STEP_ENTRIES);
         let entries = entries.collect::<Result<Vec<_>, _>>()?;
-        if self.overlay.gaps.check(Space::Log, &rest).is_err() {
+        if self.overlay.gaps.overlaps(Space::Log, &rest) {
             // A lost change may point to any of the entries, so the search is dropped.
             return Ok(true);
         }
@@ -114,7 +114,7 @@ impl<K: Kv> Store<K> {
         if space != Space::Log {
             return Ok(false);
         }
-        Ok(match self.overlay.newest(&user_key, false)? {
+        Ok(match self.overlay.newest_head(&user_key)? {
             Some(newest) => {
                 Version::decode_position(&newest).map_err(damaged(Space::Current))? == version.position
             }
@@ -159,10 +159,9 @@ impl<K: Kv> Store<K> {
         }
 
         self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
-        // The walk asks the same kind of question, and sets `after_step` to show that the open one
-        // is its own. This one is not.
+        // The walk asks the same kind of question, but this one is not its own.
         if let Some(walk) = &mut self.repair.walk {
-            walk.after_step = None;
+            walk.question = None;
         }
         Ok(!entries.is_empty())
     }
@@ -238,7 +237,7 @@ impl<K: Kv> Store<K> {
     /// asked, as the whole entry to which a pointer leads in vain.
     fn restore_version(&mut self, wanted: &Wanted, version: &Version) -> Result<(), StoreError> {
         self.restore_value(&wanted.key, version)?;
-        let is_for_walk = self.repair.walk.as_ref().is_some_and(|walk| walk.after_step.is_some());
+        let is_for_walk = self.repair.walk_question().is_some();
         if is_for_walk {
             return self.restore_missing_entry(wanted, version);
         }

@@ -7,8 +7,8 @@
 //! ones again by itself.
 //!
 //! The walk goes in steps, and a `Walk` keeps its place between them. It makes the history whole
-//! from the revision `walk.from` on. The keys of `Log` and `Past` are *positions*: a revision
-//! (`main`), and the number of a change within it.
+//! from the revision `walk.restores_from` on. The keys of `Log` and `Past` are *positions*: a
+//! revision (`main`), and the number of a change within it.
 //!
 //! The walk follows the pointer of every change that is not compacted, or that a hold keeps. At its
 //! end it removes the *orphans* of `Log`: compacted versions that the sweep has left, because the
@@ -24,7 +24,7 @@ use super::{
     record::{LoggedChange, damaged, milestone_key},
     repair::{STEP_ENTRIES, VERSIONS_MAX},
     repair_messages::{Question, Wanted},
-    repair_progress::Walk,
+    repair_progress::{Walk, WalkQuestion},
     state::State,
     versions::version_at,
 };
@@ -36,6 +36,9 @@ struct WalkStep {
     wanted: Vec<Wanted>,
     /// The key of `Log` after this step; `None` if the walk has reached the end.
     next: Option<Bytes>,
+    /// If only compacted history needs some of the wanted versions, the first revision whose
+    /// history is whole without those.
+    whole_without_answer_from: Option<Revision>,
 }
 
 impl<K: Kv> Store<K> {
@@ -53,27 +56,27 @@ impl<K: Kv> Store<K> {
 
         // A walk that is under way goes on only if it is for exactly these gaps.
         let is_log_whole = self.overlay.gaps.of(Space::Log).next().is_none();
-        let new_walk = Walk { gaps: gaps.clone(), is_complete: is_log_whole, ..Walk::default() };
+        let new_walk = Walk { gaps: gaps.clone(), has_missed_nothing: is_log_whole, ..Walk::default() };
         let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(new_walk);
         // Lost keys were given up before the `until` of a gap, so earlier history is not restored.
         let from = gaps.iter().map(|gap| gap.until).fold(self.kept_from()?, Revision::max);
-        walk.from = walk.from.max(from);
+        walk.restores_from = walk.restores_from.max(from);
 
-        let WalkStep { wanted, next } = self.follow_next_pointers(&mut walk, held)?;
+        let WalkStep { wanted, next, whole_without_answer_from } = self.follow_next_pointers(&walk, held)?;
         match next {
-            None if walk.is_complete => self.end_walk(walk, held)?,
+            None if walk.has_missed_nothing => self.end_walk(walk, held)?,
             // The walk has missed some pointers or versions, so the gaps stay.
             None => self.repair.postponed.extend(gaps),
             Some(next) if wanted.is_empty() => {
                 walk.next = next;
-                walk.after_step = None;
+                walk.question = None;
                 self.repair.asked = None;
                 self.repair.walk = Some(walk);
             }
             // `walk.next` stays, so after an answer the step is repeated, for what that has left
-            // out. The walk goes on at `after_step` if the question is postponed.
+            // out. The walk goes on at `next` if the question is postponed.
             Some(next) => {
-                walk.after_step = Some(next);
+                walk.question = Some(WalkQuestion { skip_to: next, whole_without_answer_from });
                 self.repair.asked = Some(Question::Versions(wanted));
                 self.repair.walk = Some(walk);
             }
@@ -82,25 +85,21 @@ impl<K: Kv> Store<K> {
     }
 
     /// Follows the pointers of the walk's next changes, without advancing the walk.
-    ///
-    /// If only compacted history needs some of the wanted versions, this sets `walk.whole_from` to
-    /// the first revision whose history is whole without those. If no peer has them, the repair can
-    /// give up the history before that revision.
-    fn follow_next_pointers(&mut self, walk: &mut Walk, held: &[Span]) -> Result<WalkStep, StoreError> {
+    fn follow_next_pointers(&mut self, walk: &Walk, held: &[Span]) -> Result<WalkStep, StoreError> {
         let compacted = self.state.compacted;
-        let first_key_of_from = revisions(walk.from, walk.from).start;
-        let rest = Span { start: walk.next.clone().max(first_key_of_from), end: None };
+        let first_key = revisions(walk.restores_from, walk.restores_from).start;
+        let rest = Span { start: walk.next.clone().max(first_key), end: None };
         let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
         let mut wanted = Vec::new();
         let mut next = None;
-        walk.whole_from = None;
+        let mut whole_without_answer_from: Option<Revision> = None;
         for entry in entries.collect::<Result<Vec<_>, _>>()? {
             let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
             next = Some(successor(&change.log_key));
             if !held.iter().any(|span| span.contains(&change.key)) {
                 continue;
             }
-            let Some(version) = self.follow_pointer(&change, walk.from)? else { continue };
+            let Some(version) = self.follow_pointer(&change, walk.restores_from)? else { continue };
 
             // The oldest revision of a history needs no previous versions, except for those that it
             // has written itself. So if a change at revision 9 lacks a version from revision 5, the
@@ -108,14 +107,14 @@ impl<K: Kv> Store<K> {
             let whole_from = change.position.main.max(version.position.main + 1);
             if whole_from <= compacted {
                 // `None` is less than any `Some`.
-                walk.whole_from = walk.whole_from.max(Some(whole_from));
+                whole_without_answer_from = whole_without_answer_from.max(Some(whole_from));
             }
             wanted.push(version);
             if wanted.len() == VERSIONS_MAX {
                 break;
             }
         }
-        Ok(WalkStep { wanted, next })
+        Ok(WalkStep { wanted, next, whole_without_answer_from })
     }
 
     /// Restores the milestone of a change. Returns its previous version if that is missing, and
@@ -148,10 +147,10 @@ impl<K: Kv> Store<K> {
     /// Removes the next orphans, and closes the walk's gaps after the last one.
     fn end_walk(&mut self, mut walk: Walk, held: &[Span]) -> Result<(), StoreError> {
         // The walk has restored nothing that only earlier history needs, so no hold can use that.
-        self.record_base(&Span::ALL, walk.from)?;
+        self.record_base(&Span::ALL, walk.restores_from)?;
 
-        // Orphans are judged by the versions at `walk.from`, which other gaps may hide. Those would
-        // also put off the new count of the store's size, which has to follow the removal. So
+        // Orphans are judged by the versions at `restores_from`, which other gaps may hide. Those
+        // would also put off the new count of the store's size, which has to follow the removal. So
         // while there are such gaps, the orphans stay for a later walk.
         let is_other = |gap: &Gap| gap.space != Space::LeaseKey && !walk.gaps.contains(gap);
         self.repair.has_orphans = self.overlay.gaps.iter().any(is_other);
@@ -191,8 +190,9 @@ impl<K: Kv> Store<K> {
             if !held.iter().any(|span| span.contains(&key)) {
                 continue;
             }
-            // A swept entry is needed only if it has the version that its key had at `walk.from`.
-            let found = self.overlay.live().without_values(|reader| version_at(reader, &key, walk.from));
+            // A swept entry is needed only if it has its key's version at `restores_from`.
+            let found =
+                self.overlay.live().without_values(|reader| version_at(reader, &key, walk.restores_from));
             let is_orphan = found.is_ok_and(|found| found.is_none_or(|version| version.position != position));
             if is_orphan {
                 self.overlay.remove(Space::Log, Bytes::copy_from_slice(&log_key));

@@ -22,7 +22,7 @@ use super::{
     gaps::{GAPS_KEY, Gap, revision_of, revisions},
     import::COMPACTED_VERSION,
     key_counts::{CountChange, restore_first_fence},
-    record::{Lease, LoggedChange, Position, Version, damaged, lease_key, meta_key},
+    record::{CurrentVersion, Lease, LoggedChange, Position, Version, damaged, lease_key, meta_key},
     state::{STATE_KEY, State, load_state},
     versions::{is_missing, newest_version, superseded_version, written_version},
 };
@@ -36,6 +36,22 @@ const CHANGE_BYTES: usize = 256;
 const LOST_TTL_SECONDS: i64 = 600;
 const LOST_STATE: &str = "some of the store's own state. Leases, users and roles may be older or missing, keys of an \
                           ended lease or a large deletion may be back, and earlier damage may not be listed";
+
+/// What a salvage has to leave out.
+struct Losses {
+    /// The revision from which the history is whole.
+    whole_from: Revision,
+    /// The keys whose newest change is lost.
+    keys: BTreeSet<Bytes>,
+}
+
+/// What a pass over the changes could not read.
+struct UnreadableChanges {
+    /// The revision from which no change lacks its previous version.
+    whole_from: Revision,
+    /// The keys whose last put cannot be read, each with the revision of that put.
+    last_puts: BTreeMap<Bytes, Revision>,
+}
 
 impl<K: Kv> Store<K> {
     /// Opens an engine that has lost entries, also of the store's own state.
@@ -126,7 +142,7 @@ impl<S: Reader> View<S> {
             return Err(StoreError::Snapshot("a large deletion is under way; try again".to_owned()));
         }
 
-        let (compacted, mut lost) = self.find_losses()?;
+        let Losses { whole_from: compacted, keys: mut lost } = self.find_losses()?;
         let mut target = Target { store: Store::open(engine)?, bytes: 0 };
         let state = &mut target.store.state;
         state.applied_index = self.state.applied_index;
@@ -213,19 +229,40 @@ impl<S: Reader> View<S> {
         Ok(())
     }
 
-    /// The revision from which the history is whole, and the keys whose newest change is lost.
-    fn find_losses(&self) -> Result<(Revision, BTreeSet<Bytes>), StoreError> {
-        // `whole_from` begins at the end of the last gap in `Log`, and each loss may raise it.
+    /// Finds the lost keys and the lost history. The history is whole at best from the end of the
+    /// last gap in `Log`, and each further loss may raise that revision.
+    fn find_losses(&self) -> Result<Losses, StoreError> {
         let ends = self.snapshot.gaps.of(Space::Log).filter_map(|gap| gap.span.end.as_ref());
-        let mut whole_from = ends.map(|end| revision_of(end)).fold(self.state.compacted, Revision::max);
+        let after_gaps = ends.map(|end| revision_of(end)).fold(self.state.compacted, Revision::max);
+        let UnreadableChanges { mut whole_from, last_puts } = self.find_unreadable_changes(after_gaps)?;
 
+        let mut keys = BTreeSet::new();
+        for (key, main) in last_puts {
+            // The deletion of a lost key leaves no event. Then only history is missing.
+            let is_deleted = main < self.state.revision
+                && matches!(self.snapshot.get_head(Space::Current, &key), Ok(None));
+            if is_deleted {
+                whole_from = whole_from.max(main + 1);
+            } else {
+                keys.insert(key);
+            }
+        }
+
+        // A gap in `Milestone` can record that lost keys were given up (`concessions.rs`). They
+        // were deleted by its revision `until`, which their history does not show.
+        let given_up = self.snapshot.gaps.of(Space::Milestone).map(|gap| gap.until.min(self.state.revision));
+        Ok(Losses { whole_from: given_up.fold(whole_from, Revision::max), keys })
+    }
+
+    /// Tries to read what each change from the revision `first` on has written and superseded.
+    fn find_unreadable_changes(&self, first: Revision) -> Result<UnreadableChanges, StoreError> {
         let reader = &self.snapshot.inner;
-        // The keys whose last put so far cannot be read, each with the revision of that put.
-        let mut lost_at = BTreeMap::new();
-        for change in self.changes_from(whole_from) {
+        let mut whole_from = first;
+        let mut last_puts = BTreeMap::new();
+        for change in self.changes_from(first) {
             let change = change?;
             let main = change.position.main;
-            let was_lost = lost_at.remove(&change.key).is_some();
+            let was_lost = last_puts.remove(&change.key).is_some();
             if let Some(pointer) = change.previous.filter(|pointer| *pointer != COMPACTED_VERSION) {
                 if if_sound(superseded_version(reader, pointer))?.is_none() {
                     // Changes at the compacted revision need no previous versions, except for those
@@ -238,26 +275,10 @@ impl<S: Reader> View<S> {
                 whole_from = whole_from.max((main + 1).min(self.state.revision));
             }
             if !change.deleted && if_sound(any_copy(reader, &change))?.is_none() {
-                lost_at.insert(Bytes::copy_from_slice(&change.key), main);
+                last_puts.insert(Bytes::copy_from_slice(&change.key), main);
             }
         }
-
-        let mut lost = BTreeSet::new();
-        for (key, main) in lost_at {
-            // The deletion of a lost key leaves no event. Then only history is missing.
-            let is_deleted = main < self.state.revision
-                && matches!(self.snapshot.get_head(Space::Current, &key), Ok(None));
-            if is_deleted {
-                whole_from = whole_from.max(main + 1);
-            } else {
-                lost.insert(key);
-            }
-        }
-
-        // A gap in `Milestone` can record that lost keys were given up (`concessions.rs`). They
-        // were deleted by its revision `until`, which their history does not show.
-        let given_up = self.snapshot.gaps.of(Space::Milestone).map(|gap| gap.until.min(self.state.revision));
-        Ok((given_up.fold(whole_from, Revision::max), lost))
+        Ok(UnreadableChanges { whole_from, last_puts })
     }
 
     fn changes_from(&self, revision: Revision) -> impl Iterator<Item = Result<LoggedChange, StoreError>> {
@@ -296,13 +317,7 @@ impl<K: Kv> Target<K> {
         let store = &mut self.store;
         self.bytes += CHANGE_BYTES + key.len() + version.as_ref().map_or(0, |version| version.value.len());
 
-        let previous = match store.overlay.newest(&key, true)? {
-            Some(entry) => {
-                let decoded = Version::decode_current(entry.clone()).map_err(damaged(Space::Current))?;
-                Some((decoded, entry))
-            }
-            None => None,
-        };
+        let previous = store.overlay.newest_entry(&key)?.map(CurrentVersion::decode).transpose()?;
         let changes_count = previous.is_some() != version.is_some();
         let counted = changes_count.then(|| CountChange { key: key.clone(), is_created: version.is_some() });
         store.write_change(CopiedChange { key, position, version }, previous);

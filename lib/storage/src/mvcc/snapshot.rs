@@ -322,7 +322,8 @@ impl<K: Kv> Store<K> {
     /// the old content. Refused, without any change, if the snapshot is incomplete, inconsistent or
     /// older than this store.
     pub fn install(&mut self, installer: Installer<K::Staging>) -> Result<Revision, StoreError> {
-        let expected = self.check_installer(&installer, false)?;
+        let is_shared = false;
+        let expected = self.check_installer(&installer, is_shared)?;
         let staged = installer.staged;
         let (state, tombstones) = load_state(&staged)?;
         if state != expected || staged.get(Space::Meta, &STATE_KEY)?.is_none() {
@@ -346,7 +347,8 @@ impl<K: Kv> Store<K> {
         installer: Installer<K::Staging>,
         is_local: impl Fn(&[u8]) -> bool,
     ) -> Result<Revision, StoreError> {
-        let state = self.check_installer(&installer, true)?;
+        let is_shared = true;
+        let state = self.check_installer(&installer, is_shared)?;
         let have = self.state.revision;
         let found = state.revision;
         if found < have || state.compacted < self.state.compacted {
@@ -356,24 +358,23 @@ impl<K: Kv> Store<K> {
         }
 
         self.flush()?;
-        let may_roll_back = false;
-        self.overlay.begin(may_roll_back);
+        self.overlay.begin_without_undo_log();
         // The old entries are listed from the store's copy in memory, which meets no damage.
         let resident = self.resident_view().snapshot;
         for (space, span) in shared_parts() {
             // The name of an owner's entry follows one byte of prefix.
-            let is_shared = |(key, _): &Entry| space != Space::Meta || !is_local(&key[1..]);
+            let is_shared_entry = |(key, _): &Entry| space != Space::Meta || !is_local(&key[1..]);
             let old: Vec<Entry> =
                 resident.scan(space, span.clone(), Direction::Forward).collect::<Result<_, _>>()?;
             // Of these entries, a quota counts only the leases.
             let entry_bytes = if space == Space::Lease { LEASE_BYTES } else { 0 };
-            for (key, _) in old.into_iter().filter(is_shared) {
+            for (key, _) in old.into_iter().filter(is_shared_entry) {
                 self.overlay.remove(space, key);
                 self.overlay.sum_bytes -= entry_bytes;
             }
             for entry in installer.staged.scan(space, span, Direction::Forward) {
                 let entry = entry?;
-                if is_shared(&entry) {
+                if is_shared_entry(&entry) {
                     let (key, value) = entry;
                     self.overlay.put(space, key, value);
                     self.overlay.sum_bytes += entry_bytes;

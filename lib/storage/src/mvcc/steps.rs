@@ -162,7 +162,8 @@ impl Operation {
             add_compares(txn, &mut reads);
         }
         for key in self.steps(None).iter().filter_map(Step::needed_key) {
-            add_read(&KeyRange::key(key.clone()), false, &mut reads);
+            let needs_values = false;
+            add_read(&KeyRange::key(key.clone()), needs_values, &mut reads);
         }
         reads
     }

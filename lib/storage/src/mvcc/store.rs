@@ -116,6 +116,15 @@ struct CountsAndTombstones {
     tombstones: RangeTombstones,
 }
 
+/// What has become of an operation that has failed with a fatal error.
+#[must_use]
+pub(super) enum TakenBack {
+    /// It counts as applied, and the error is its answer.
+    Refused,
+    /// The applied index is restored too, so that it can be applied again after a repair.
+    NotApplied,
+}
+
 /// Whether to return events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Events {
@@ -263,10 +272,10 @@ impl<K: Kv> Store<K> {
                 Ok(applied)
             }
             // The engine has failed, or the operation has met damage.
-            Err(error) if error.is_fatal() => {
-                let refusal = self.take_back(before, error)?;
-                Ok(Applied::without_change(Err(refusal), self.state.revision))
-            }
+            Err(error) if error.is_fatal() => match self.take_back(before, &error) {
+                TakenBack::Refused => Ok(Applied::without_change(Err(error), self.state.revision)),
+                TakenBack::NotApplied => Err(error),
+            },
             // This is an ordinary refusal.
             Err(error) => {
                 self.overlay.rollback();
@@ -309,10 +318,8 @@ impl<K: Kv> Store<K> {
         Before { applied_index, counts_and_tombstones }
     }
 
-    /// Takes back the operation that has failed with this fatal error. Returns the error as `Ok` if
-    /// the operation counts as applied and refused. With `Err` the applied index is restored too,
-    /// so that the operation can be applied again after a repair.
-    pub(super) fn take_back(&mut self, before: Before, error: StoreError) -> Result<StoreError, StoreError> {
+    /// Takes back the operation that has failed with this fatal error.
+    pub(super) fn take_back(&mut self, before: Before, error: &StoreError) -> TakenBack {
         self.overlay.rollback();
         if let Some(saved) = before.counts_and_tombstones {
             self.counts = saved.counts;
@@ -320,13 +327,13 @@ impl<K: Kv> Store<K> {
         }
 
         if error.is_damage() && self.overlay.tolerance == Tolerance::Refusing {
-            return Ok(error);
+            return TakenBack::Refused;
         }
         self.state.applied_index = before.applied_index;
         // The preserved stores may have become readable. They are tried again, so that no key is
         // given up while one of them can supply it.
         self.repair.reread_originals();
-        Err(error)
+        TakenBack::NotApplied
     }
 
     /// Skips `index`: the entry of the log does not concern the store.
@@ -483,9 +490,9 @@ impl<K: Kv> Store<K> {
     /// sets their limit in bytes. The limit is 14 MiB at first. The caches grow only when keys are
     /// rewritten.
     pub fn set_version_cache_bytes(&mut self, bytes: usize) {
-        let (cache, superseded) = caches(bytes);
+        let (cache, superseded_sizes) = caches(bytes);
         self.overlay.cache = cache;
-        self.overlay.superseded = superseded;
+        self.overlay.superseded_sizes = superseded_sizes;
     }
 
     /// The approximate size of the engine in bytes. A quota counts [`Store::quota_bytes`].

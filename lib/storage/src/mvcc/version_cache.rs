@@ -45,6 +45,20 @@ const VALUE_BYTES_MAX: usize = 16 << 10;
 
 type Row = [Option<Slot>; ROW_SLOTS];
 
+/// How much of a version a reader wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reading {
+    /// The user's value may be left out.
+    Head,
+    WithValue,
+}
+
+impl Reading {
+    pub fn with_value_if(wants_value: bool) -> Self {
+        if wants_value { Self::WithValue } else { Self::Head }
+    }
+}
+
 /// The cached versions, in rows that a hash of the key chooses.
 #[derive(Clone, Debug)]
 pub(super) struct VersionCache {
@@ -127,12 +141,12 @@ impl VersionCache {
 
     /// The version that the engine has under `key`, if it is cached. The value is omitted if it is
     /// not wanted, or not cached.
-    pub fn get(&self, key: &[u8], with_value: bool) -> Option<Head> {
+    pub fn get(&self, key: &[u8], reading: Reading) -> Option<Head> {
         let hash = xxh3_64(key);
         let row = self.row(self.row_of(hash));
         let slot = row.iter().flatten().find(|slot| slot.matches(hash, key))?;
         let version = slot.version();
-        let cut = if with_value { 0 } else { usize::from(slot.value_bytes) };
+        let cut = if reading == Reading::WithValue { 0 } else { usize::from(slot.value_bytes) };
         let bytes = Bytes::copy_from_slice(&version[..version.len() - cut]);
         Some(Head { bytes, omitted_bytes: slot.omitted_bytes as usize + cut })
     }
@@ -317,7 +331,8 @@ mod tests {
                     (0..cache.rows).for_each(|_| cache.evict_row(|slot| Some(slot.without_value())));
                 }
                 for (key, written) in &model {
-                    for found in [true, false].into_iter().filter_map(|with_value| cache.get(key, with_value)) {
+                    let readings = [Reading::WithValue, Reading::Head];
+                    for found in readings.into_iter().filter_map(|reading| cache.get(key, reading)) {
                         let written = written.as_deref().unwrap();
                         prop_assert_eq!(&found.bytes, &written[..written.len() - found.omitted_bytes]);
                         prop_assert!([0, Version::decode_current(written).unwrap().value.len()].contains(&found.omitted_bytes));
@@ -341,9 +356,9 @@ mod tests {
         ] {
             let (mut cache, version) = (VersionCache::new(capacity), version(written, vec![7; 1_000]));
             (0..KEYS).for_each(|number| cache.update(&key(number), Some(&version)));
-            for (with_value, expected) in [(false, keys), (true, values)] {
-                let heads = (0..KEYS).filter_map(|number| cache.get(&key(number), with_value));
-                let known = heads.filter(|head| !with_value || head.omitted_bytes == 0).count();
+            for (reading, expected) in [(Reading::Head, keys), (Reading::WithValue, values)] {
+                let heads = (0..KEYS).filter_map(|number| cache.get(&key(number), reading));
+                let known = heads.filter(|head| reading == Reading::Head || head.omitted_bytes == 0).count();
                 assert!(
                     expected.contains(&(known as u32 * 100 / KEYS)),
                     "{known} of version {written} in {capacity}"
@@ -362,9 +377,13 @@ mod tests {
             assert!(cache.size() <= CAPACITY);
         }
         check_totals(&cache);
-        assert_eq!(cache.get(&long(39_999), true), Some(value.into()), "the last one is there");
+        assert_eq!(cache.get(&long(39_999), Reading::WithValue), Some(value.into()), "the last one is there");
         cache.update(&long(39_999), Some(&version(2, vec![0; VALUE_BYTES_MAX + 1])));
         let head = Head { bytes: version(2, vec![]), omitted_bytes: VALUE_BYTES_MAX + 1 };
-        assert_eq!(cache.get(&long(39_999), true), Some(head), "a value that is too large is omitted");
+        assert_eq!(
+            cache.get(&long(39_999), Reading::WithValue),
+            Some(head),
+            "a value that is too large is omitted"
+        );
     }
 }

@@ -38,13 +38,20 @@ struct Unreadable {
     code: i32,
 }
 
+/// What is done about flipped bits before the records of a segment are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FlippedBits {
+    Leave,
+    Correct,
+}
+
 impl Remains {
     /// Reads a log directory, and changes nothing.
     ///
     /// # Errors
     /// [`LogError::Io`] if it cannot be read, and [`LogError::Version`] for another format.
     pub fn read(directory: &dyn Directory) -> Result<Remains, LogError> {
-        Remains::read_with(directory, false)
+        Remains::read_with(directory, FlippedBits::Leave)
     }
 
     /// Like [`Remains::read`], but with the records that [`correct_flipped_bits`] restores. That is
@@ -53,11 +60,11 @@ impl Remains {
     /// # Errors
     /// As [`Remains::read`].
     pub fn read_corrected(directory: &dyn Directory) -> Result<Remains, LogError> {
-        Remains::read_with(directory, true)
+        Remains::read_with(directory, FlippedBits::Correct)
     }
 
-    /// Reads all segments that have a valid header. With `corrects` it first mends flipped bits.
-    fn read_with(directory: &dyn Directory, corrects: bool) -> Result<Remains, LogError> {
+    /// Reads all segments that have a valid header.
+    fn read_with(directory: &dyn Directory, flipped_bits: FlippedBits) -> Result<Remains, LogError> {
         let (mut files, mut segments) = LogFiles::list(directory)?;
         // The segments before the extent are read too. The extent may be of a later time than the
         // segments, so they may still be needed.
@@ -74,7 +81,7 @@ impl Remains {
         for (place, header) in headers.iter().enumerate() {
             let is_fully_read = remains.read_segment(directory, header.sequence, &mut bytes)?;
             let continues_at = headers.get(place + 1).map(|next| next.first);
-            if corrects {
+            if flipped_bits == FlippedBits::Correct {
                 correct_flipped_bits(&mut bytes, header, continues_at);
             }
             let found = sound_records(&bytes, header, continues_at);
