@@ -69,7 +69,7 @@ const ACTS: &[Act] = &[
         is_in_manual: false,
     },
     Act {
-        calls: &["remove_generation(", ".retire(true)", ".retire(!"],
+        calls: &["remove_generation(", ".retire()"],
         callers: &[
             "lib/storage/src/kv/fjall/current_file.rs",
             "lib/storage/src/kv/fjall/excision.rs",

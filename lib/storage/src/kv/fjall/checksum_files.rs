@@ -12,7 +12,7 @@ use lsm_tree::{AbstractTree as _, AnyTree, Table};
 use super::{
     KvError,
     block_checksums::{BlockChecksums, CHECKSUMS},
-    errors::{damaged, unreadable},
+    errors::{disk_damage, unreadable},
     removal::{Proof, remove_file},
 };
 
@@ -62,5 +62,6 @@ impl ChecksumFiles {
 /// Reads a whole table, compares it with the checksum in the manifest, and returns its list.
 pub fn verify(table: &Table) -> Result<BlockChecksums, KvError> {
     let read = BlockChecksums::of_file(&table.path, table.checksum().into_u128());
-    read.map_err(unreadable(&table.path))?.ok_or_else(|| damaged(&table.path, "a checksum does not match"))
+    read.map_err(unreadable(&table.path))?
+        .ok_or_else(|| disk_damage(&table.path, "a checksum does not match"))
 }

@@ -40,6 +40,7 @@ use std::{
 use super::{
     KvError,
     engine_state::EngineState,
+    generation::Totals,
     liveness::{Cursor, LivenessScan, SMALL_FILES_MAX, Usage, choose_victims, is_small},
     memtable::Memtable,
     separation::{flush, long_tail},
@@ -117,6 +118,15 @@ enum ScanKind {
     First,
     /// It follows the moves, and chooses none.
     Second,
+}
+
+/// The entries that a step flushes again.
+#[derive(Clone, Copy)]
+enum Moving {
+    /// Those that point into victims.
+    OutOfVictims,
+    /// Also those that have a large value in their table, for the conversion to format 4.
+    LargeValuesToo,
 }
 
 impl Collector {
@@ -204,7 +214,7 @@ impl Collector {
         let generation = Arc::clone(state.tables().generation());
         Ok(match phase {
             Phase::Convert(mut cursor) => {
-                let is_done = self.move_values(state, &mut cursor, true)?;
+                let is_done = self.move_values(state, &mut cursor, Moving::LargeValuesToo)?;
                 if is_done {
                     generation.values().ledger().is_converted = true;
                     begin_scan(state.tables(), ScanKind::First)
@@ -213,7 +223,7 @@ impl Collector {
                 }
             }
             Phase::Move(mut cursor) => {
-                let is_done = self.move_values(state, &mut cursor, false)?;
+                let is_done = self.move_values(state, &mut cursor, Moving::OutOfVictims)?;
                 if is_done { begin_scan(state.tables(), ScanKind::Second) } else { Phase::Move(cursor) }
             }
             Phase::Scan { mut scan, released_bytes, kind } => {
@@ -299,15 +309,18 @@ impl Collector {
         (free - reserve) / 2
     }
 
-    /// Flushes the next entries again that point into victims or, if it `converts`, have a large
-    /// value. Returns whether it has reached the end.
-    fn move_values(&self, state: &EngineState, cursor: &mut Cursor, converts: bool) -> Result<bool, KvError> {
+    /// Flushes the next entries again that `moving` chooses. Returns whether it has reached the
+    /// end.
+    fn move_values(&self, state: &EngineState, cursor: &mut Cursor, moving: Moving) -> Result<bool, KvError> {
         let tables = state.tables();
         if tables.bytes() > 0 {
             self.check_room(&tables)?;
         }
 
-        let layout = if converts { tables.generation().format().layout() } else { None };
+        let layout = match moving {
+            Moving::LargeValuesToo => tables.generation().format().layout(),
+            Moving::OutOfVictims => None,
+        };
         let mut moved = Memtable::default();
         let mut entries = 0;
         let began = Instant::now();
@@ -340,7 +353,7 @@ impl Collector {
     /// Flushes entries that the tables have already, and makes the new tables visible.
     fn write(&self, state: &EngineState, memtable: &Memtable) -> Result<(), KvError> {
         let tables = state.tables();
-        flush(&tables, memtable, &self.victims, true)?;
+        flush(&tables, memtable, &self.victims, Totals::Write)?;
         state.install_rewritten(Tables::of(tables.generation()));
         Ok(())
     }
@@ -423,7 +436,7 @@ mod tests {
             "k".into(),
             state.snapshot().get(Space::Current, b"k").unwrap().unwrap(),
         );
-        flush(&tables, &moved, &tables.files().keys().copied().collect(), true).unwrap();
+        flush(&tables, &moved, &tables.files().keys().copied().collect(), Totals::Write).unwrap();
         apply(&mut store, &put(2));
         state.install_rewritten(Tables::of(tables.generation()));
         let (expected, mut collector) = (store.view().hash().unwrap(), Collector::new(1 << 20));
@@ -464,7 +477,7 @@ mod tests {
         let files_after = |collector: &mut Collector, time| {
             collector.review(&state, Instant::now() + time);
             if let Some(frozen) = state.freeze(u64::MAX) {
-                flush(&frozen.tables, &frozen.memtable, collector.victims(), true).unwrap();
+                flush(&frozen.tables, &frozen.memtable, collector.victims(), Totals::Write).unwrap();
                 state.install_flushed(frozen, Tables::of(state.tables().generation()));
             }
             if collector.is_due(&state.tables(), 0) {

@@ -12,7 +12,7 @@ use std::{
 
 use super::{
     KvError,
-    errors::{failed, failure, is_bad_sector},
+    errors::{failure, io_failure, is_bad_sector},
     original_marks::marked,
     removal::{GenerationProof, remove_generation},
 };
@@ -55,7 +55,7 @@ pub fn read_current(directory: &Path) -> Result<Current, KvError> {
     match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Current::Missing),
         Err(error) if is_bad_sector(&error) => Ok(Current::Damaged(String::new())),
-        text => parse_current(&path, &text.map_err(failed("reading", &path))?),
+        text => parse_current(&path, &text.map_err(io_failure("reading", &path))?),
     }
 }
 
@@ -131,7 +131,7 @@ pub fn point_to_none(directory: &Path) -> Result<(), KvError> {
 
 fn write_current(directory: &Path, text: &str) -> Result<(), KvError> {
     let path = directory.join(CURRENT);
-    replace_file(&path, text.as_bytes()).map_err(failed("writing", &path))
+    replace_file(&path, text.as_bytes()).map_err(io_failure("writing", &path))
 }
 
 /// Replaces the content of a file, atomically and durably.
@@ -152,7 +152,7 @@ pub fn replace_file_through(fresh: &Path, path: &Path, content: &[u8]) -> io::Re
 }
 
 pub fn sync_directory(directory: &Path) -> Result<(), KvError> {
-    File::open(directory).and_then(|opened| opened.sync_all()).map_err(failed("syncing", directory))
+    File::open(directory).and_then(|opened| opened.sync_all()).map_err(io_failure("syncing", directory))
 }
 
 pub fn generation_path(directory: &Path, number: u64) -> PathBuf {
@@ -167,11 +167,11 @@ pub fn unused_generation(directory: &Path, used: u64) -> Result<u64, KvError> {
 /// The numbers of all generations in `directory`, ascending.
 pub fn generations(directory: &Path) -> Result<Vec<u64>, KvError> {
     let mut numbers = Vec::new();
-    if !directory.try_exists().map_err(failed("listing", directory))? {
+    if !directory.try_exists().map_err(io_failure("listing", directory))? {
         return Ok(numbers);
     }
-    for entry in fs::read_dir(directory).map_err(failed("listing", directory))? {
-        let name = entry.map_err(failed("listing", directory))?.file_name();
+    for entry in fs::read_dir(directory).map_err(io_failure("listing", directory))? {
+        let name = entry.map_err(io_failure("listing", directory))?.file_name();
         let number: Option<u64> =
             name.to_str().and_then(|name| name.strip_prefix(GENERATION_PREFIX)?.parse().ok());
         numbers.extend(number);

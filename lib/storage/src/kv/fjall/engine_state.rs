@@ -161,10 +161,14 @@ impl EngineState {
         self.visible().snapshot.clone()
     }
 
-    /// Looks for a key in the memtables. If they lack it, `Err` has the tables to look into, so
-    /// that the lock is released before a file is read.
+    /// Looks for a key in the memtables. If they lack it, the caller gets the tables to look into,
+    /// so that the lock is released before a file is read.
     pub fn look_up(&self, space: Space, key: &[u8]) -> Lookup<Arc<Tables>> {
-        self.visible().snapshot.look_up(space, key).map_err(Arc::clone)
+        let visible = self.visible();
+        match visible.snapshot.look_up(space, key) {
+            Lookup::InMemtable(changed) => Lookup::InMemtable(changed),
+            Lookup::AskTables(tables) => Lookup::AskTables(Arc::clone(tables)),
+        }
     }
 
     pub fn originals(&self) -> &Originals {

@@ -17,19 +17,19 @@ pub fn failure(doing: impl Display, cause: impl Display) -> KvError {
     KvError::Failed { doing: doing.to_string(), cause: cause.to_string() }
 }
 
-/// The error for a damaged file, with exactly this `cause`. [`damaged`] adds the usual advice.
-pub fn damage(path: &Path, cause: impl Display) -> KvError {
+/// The error for a damaged file, with exactly this `cause`. [`disk_damage`] adds advice.
+pub fn file_damage(path: &Path, cause: impl Display) -> KvError {
     KvError::Damaged { what: path.display().to_string(), cause: cause.to_string() }
 }
 
 /// Describes an I/O error of `doing` something to `path`.
-pub fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> KvError {
+pub fn io_failure(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> KvError {
     move |error| failure(format!("{doing} {}", path.display()), error)
 }
 
-/// The error for damage that only another copy of the data repairs.
-pub fn damaged(path: &Path, evidence: impl Display) -> KvError {
-    damage(path, format!("{evidence}; {ADVICE}"))
+/// The error for damage that only another copy of the data repairs. It advises to check the disk.
+pub fn disk_damage(path: &Path, evidence: impl Display) -> KvError {
+    file_damage(path, format!("{evidence}; {ADVICE}"))
 }
 
 /// Whether the error of a read is the file's fault, and not that of the process. A failing file
@@ -46,7 +46,7 @@ pub fn may_be_damage(error: &io::Error) -> bool {
 }
 
 pub fn missing(path: &Path) -> KvError {
-    damage(path, format!("it {MISSING}; put it back if you have it"))
+    file_damage(path, format!("it {MISSING}; put it back if you have it"))
 }
 
 /// The error for a file that does not belong in the engine's directory.
@@ -60,11 +60,11 @@ pub fn unreadable(path: &Path) -> impl Fn(io::Error) -> KvError {
     move |error| match error.kind() {
         io::ErrorKind::NotFound => missing(path),
         io::ErrorKind::PermissionDenied => {
-            damage(path, format!("it {UNREADABLE}: {error}; check its owner and its permissions"))
+            file_damage(path, format!("it {UNREADABLE}: {error}; check its owner and its permissions"))
         }
-        _ if is_unreadable(&error) => damaged(path, format!("it {UNREADABLE}: {error}")),
-        io::ErrorKind::UnexpectedEof => damaged(path, "it is cut off"),
-        _ => failed("reading", path)(error),
+        _ if is_unreadable(&error) => disk_damage(path, format!("it {UNREADABLE}: {error}")),
+        io::ErrorKind::UnexpectedEof => disk_damage(path, "it is cut off"),
+        _ => io_failure("reading", path)(error),
     }
 }
 
@@ -72,7 +72,7 @@ pub fn unreadable(path: &Path) -> impl Fn(io::Error) -> KvError {
 pub fn table_error(path: &Path) -> impl Fn(lsm_tree::Error) -> KvError {
     move |error| match error {
         lsm_tree::Error::Io(error) if error.raw_os_error().is_some() => unreadable(path)(error),
-        error => damaged(path, evidence_of(error)),
+        error => disk_damage(path, evidence_of(error)),
     }
 }
 
@@ -80,7 +80,7 @@ pub fn table_error(path: &Path) -> impl Fn(lsm_tree::Error) -> KvError {
 pub fn entry_error(path: &Path, error: lsm_tree::Error) -> KvError {
     match error {
         lsm_tree::Error::Io(error) if error.raw_os_error().is_some() && !is_unreadable(&error) => {
-            failed("reading a table in", path)(error)
+            io_failure("reading a table in", path)(error)
         }
         error => {
             KvError::Damaged { what: format!("a table in {}", path.display()), cause: evidence_of(error) }

@@ -22,6 +22,7 @@ use super::{
     errors::is_unreadable,
     findings::Suspicion,
     generation::Generation,
+    jobs::Scheduling,
     scrub::{check_value_files, mend},
     table_reader::TableReader,
 };
@@ -45,13 +46,17 @@ enum Condition {
 }
 
 /// Begins the examinations that are due, and returns the damage that the engine has found. They run
-/// on threads of their own. A `manual` engine, which has no threads, runs them at once and without
-/// pauses.
-pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThreads, manual: bool) -> Findings {
+/// on threads of their own. An engine without threads runs them at once and without pauses.
+pub fn take_findings(
+    state: &Arc<EngineState>,
+    background: &mut BackgroundThreads,
+    scheduling: Scheduling,
+) -> Findings {
+    let has_threads = scheduling == Scheduling::Threads;
     let generation = Arc::clone(state.tables().generation());
     // Returns whether the work has begun.
     let mut run = |work: Box<dyn FnOnce(&EngineState) + Send>| {
-        if manual {
+        if !has_threads {
             work(state);
             return true;
         }
@@ -64,7 +69,7 @@ pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThread
 
     if let Some(suspicion) = generation.found().begin_examination() {
         let examined = Arc::clone(&generation);
-        let has_begun = run(Box::new(move |state| examine(state, &examined, &suspicion, !manual)));
+        let has_begun = run(Box::new(move |state| examine(state, &examined, &suspicion, has_threads)));
         if !has_begun {
             generation.found().end_examination();
         }

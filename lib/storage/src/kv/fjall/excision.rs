@@ -37,8 +37,8 @@ use super::{
     blocks::{Entries, inspect, write_table},
     checksum_files::verify,
     current_file::{generation_path, replace_file, replace_file_through, sync_directory, unused_generation},
-    errors::{damaged, entry_error, failed},
-    generation::{Generation, LEDGER_KEY},
+    errors::{disk_damage, entry_error, io_failure},
+    generation::{Generation, LEDGER_KEY, Totals},
     make_live,
     memtable::Memtable,
     merged_scan::MergedScan,
@@ -51,7 +51,7 @@ use super::{
     successor,
     table_reader::{Run, TableReader, look_up},
     tables::Tables,
-    tolerant_read::read_whole,
+    tolerant_read::{Access, read_whole},
     tree_format::{TABLES, TREE_POINTER, encode_pointer, with_checksum},
 };
 
@@ -120,7 +120,7 @@ impl FjallKv {
 
         let live = Arc::clone(self.state.tables().generation());
         self.background =
-            BackgroundThreads::start(&self.state, &live, self.options.layer_bytes, self.manual)?;
+            BackgroundThreads::start(&self.state, &live, self.options.layer_bytes, self.scheduling)?;
         Ok(true)
     }
 
@@ -194,7 +194,7 @@ impl FjallKv {
         let batches = self.state.request_flush();
         // No memtable reaches this size, so only those that the request covers are frozen.
         while let Some(frozen) = self.state.freeze(u64::MAX) {
-            separation::flush(&frozen.tables, &frozen.memtable, &BTreeSet::new(), true)?;
+            separation::flush(&frozen.tables, &frozen.memtable, &BTreeSet::new(), Totals::Write)?;
             self.state.install_flushed(frozen, Tables::of(old));
         }
         let durable = self.state.durable()?;
@@ -219,19 +219,23 @@ impl FjallKv {
         let mut memtable = Memtable::default();
         memtable.apply(changes);
         memtable.apply(record(&lost));
-        separation::flush(&Tables::of(&generation), &memtable, &BTreeSet::new(), true)?;
+        separation::flush(&Tables::of(&generation), &memtable, &BTreeSet::new(), Totals::Write)?;
 
         sync_directory(&self.directory)?;
         if keeps_old {
             // The mark names the old generation as an original. Once it exists, an opening takes
             // the new generation for the live one, so its files must stay even if `CURRENT` fails.
             // Those of a retired generation are removed when it is dropped.
-            generation.retire(false);
+            generation.keep_files();
             mark(generation.path(), self.format.live())?;
         }
 
         make_live(number, &generation)?;
-        old.retire(!keeps_old);
+        if keeps_old {
+            old.keep_files();
+        } else {
+            old.retire();
+        }
         self.state.count_mended(old.found().broken().len());
         self.state.replace(FjallSnapshot::of(&generation));
         self.state.originals().adopt(&generation, Some(old))
@@ -267,24 +271,25 @@ fn copy_without_lost_blocks(
     let mut left_out = vec![old_tree.join(SPARE)];
     left_out.extend(broken.iter().map(|reader| table_path(&old_tree, reader)));
     link_all(old.path(), path, &|file| left_out.iter().any(|other| other == file))
-        .map_err(failed("linking the files of", old.path()))?;
+        .map_err(io_failure("linking the files of", old.path()))?;
 
     let version = old.version();
     let ledger = old.format().separates_values().then(|| old.values().ledger().encode(0));
     let manifest_path = tree.join(format!("v{version}"));
     let manifest = spare_manifest::sound_manifest(&old_tree, version);
-    let mut manifest = manifest.ok_or_else(|| damaged(&old_tree, "expected a sound manifest, found none"))?;
+    let mut manifest =
+        manifest.ok_or_else(|| disk_damage(&old_tree, "expected a sound manifest, found none"))?;
     let mut rewritten = Vec::new();
     for reader in broken {
         let new = rewrite(reader, &table_path(&tree, reader), ledger.as_deref())?;
         manifest = with_checksum(&manifest, reader.file_checksum(), new.checksum)
-            .ok_or_else(|| damaged(&manifest_path, "expected the checksum of a table, found none"))?;
+            .ok_or_else(|| disk_damage(&manifest_path, "expected the checksum of a table, found none"))?;
         rewritten.push(new);
     }
 
     replace_file_through(&path.join("manifest.new"), &manifest_path, &manifest)
         .and_then(|()| replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest)))
-        .map_err(failed("writing", &manifest_path))?;
+        .map_err(io_failure("writing", &manifest_path))?;
     Ok(rewritten)
 }
 
@@ -346,7 +351,7 @@ fn remaining_entries(broken: &TableReader) -> Result<Entries, KvError> {
     let path = &broken.table.path;
     let keys =
         Span { start: Bytes::copy_from_slice(broken.first_key()), end: Some(successor(broken.last_key())) };
-    let mut bytes = read_whole(path, false).map_err(failed("reading", path))?.bytes;
+    let mut bytes = read_whole(path, Access::Cached).map_err(io_failure("reading", path))?.bytes;
     let remnant = inspect(&mut bytes, broken.file_checksum(), broken.checksums()).into_remnant();
     if !remnant.is_trusted {
         return Ok(Entries { sound: Vec::new(), lost: vec![keys] });

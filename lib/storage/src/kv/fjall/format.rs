@@ -87,7 +87,8 @@ impl Format {
     /// before it has its first pointer.
     pub fn begin_separating(&self) -> Result<(), KvError> {
         let live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
-        point_to(&self.directory, *live, true)?;
+        let separates_values = true;
+        point_to(&self.directory, *live, separates_values)?;
         self.separates_values.store(true, Ordering::Release);
         Ok(())
     }

@@ -53,7 +53,7 @@ use super::{
     checksum_files::{ChecksumFiles, verify},
     compaction_filter::{FilterFactory, WriteControl},
     current_file::{generation_path, replace_file, sync_directory},
-    errors::{entry_error, failed, failure, may_be_damage, opening_error, tree_error},
+    errors::{entry_error, failure, io_failure, may_be_damage, opening_error, tree_error},
     findings::Found,
     format::Format,
     levels::Levels,
@@ -87,6 +87,16 @@ pub const LIVE_BYTES_KEY: [u8; 1] = [Space::COUNT as u8];
 pub const LEDGER_KEY: [u8; 1] = [Space::COUNT as u8 + 1];
 /// Stands for a missing size of the live data.
 const UNKNOWN: u64 = u64::MAX;
+
+/// Whether a flush also writes the size of the live data and, in format 4, the ledger.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Totals {
+    Write,
+    /// Only for a staged generation that is filled in key order, whose last flush alone writes
+    /// them. Their keys are behind all others, so they would make all tables overlap, and tables
+    /// that do not overlap need no compaction.
+    Omit,
+}
 
 /// One fjall database. If it is *retired*, its files are removed when it is dropped.
 pub struct Generation {
@@ -125,7 +135,7 @@ struct Opened {
 }
 
 impl Generation {
-    /// Opens or creates it. It is retired until [`Generation::retire`] changes that. The files of
+    /// Opens or creates it. It is retired until [`Generation::keep_files`] is called. The files of
     /// an existing one must have been checked (`recovery_check.rs`).
     pub fn open(path: PathBuf, options: &FjallOptions, format: &Arc<Format>) -> Result<Arc<Self>, KvError> {
         let control = Arc::new(WriteControl::default());
@@ -264,9 +274,14 @@ impl Generation {
         self.found.note_table(prefixed(space, key), entry_error(&self.path, error))
     }
 
-    /// Sets whether its files are removed when it is dropped.
-    pub fn retire(&self, retired: bool) {
-        self.retired.store(retired, Ordering::Relaxed);
+    /// Has its files removed when it is dropped.
+    pub fn retire(&self) {
+        self.retired.store(true, Ordering::Relaxed);
+    }
+
+    /// Lets its files stay when it is dropped.
+    pub fn keep_files(&self) {
+        self.retired.store(false, Ordering::Relaxed);
     }
 
     /// The numbers of the tables that each reader uses. No file is removed as a leftover while this
@@ -310,16 +325,11 @@ impl Generation {
 
     /// Writes the sorted changes of a memtable as an SSTable, durably and atomically, with the
     /// `ledger` of value files. They add `growth` bytes of live data.
-    ///
-    /// `is_last` says whether the size of the live data is written too. It is false only while a
-    /// staged generation is filled in key order, whose last flush alone has the size and a ledger.
-    /// Their keys are behind all others, so they would make all tables overlap, and tables that do
-    /// not overlap need no compaction.
     pub fn flush(
         &self,
         writes: Vec<Write>,
         growth: i64,
-        is_last: bool,
+        totals: Totals,
         ledger: Option<&[u8]>,
     ) -> Result<(), KvError> {
         // Older programs accept format 3, and would know nothing of value files.
@@ -345,7 +355,7 @@ impl Generation {
                     None => run.write_tombstone(key)?,
                 }
             }
-            if is_last {
+            if totals == Totals::Write {
                 run.write(LIVE_BYTES_KEY, live_bytes.to_le_bytes())?;
             }
             if let Some(ledger) = ledger {
@@ -502,7 +512,7 @@ impl Generation {
 
     pub fn free_bytes(&self) -> Result<u64, KvError> {
         let room = rustix::fs::statvfs(&self.path).map_err(io::Error::from);
-        let room = room.map_err(failed("measuring the free space of", &self.path))?;
+        let room = room.map_err(io_failure("measuring the free space of", &self.path))?;
         Ok(room.f_bavail.saturating_mul(room.f_frsize))
     }
 

@@ -26,7 +26,7 @@ use super::{
     collector::{Collector, REMOVED_FILES_MAX},
     engine_state::{EngineState, Job, ManualJob},
     errors::failure,
-    generation::Generation,
+    generation::{Generation, Totals},
     priority, separation,
     tables::Tables,
 };
@@ -154,7 +154,8 @@ impl BackgroundJob {
             return if has_collected { Next::Continue } else { self.flush_if_worthwhile(state) };
         };
 
-        let result = separation::flush(&frozen.tables, &frozen.memtable, self.collector.victims(), true);
+        let result =
+            separation::flush(&frozen.tables, &frozen.memtable, self.collector.victims(), Totals::Write);
         if result.is_ok() {
             state.install_flushed(frozen, Tables::of(&self.generation));
         }
@@ -273,6 +274,15 @@ impl BackgroundJob {
     }
 }
 
+/// Who runs the jobs of an engine.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scheduling {
+    /// Each job has a thread.
+    Threads,
+    /// The engine has no threads, and a caller that waits for a job runs it.
+    Manual,
+}
+
 /// Runs both jobs of a generation until it is dropped. The current flush is finished, the current
 /// compaction is interrupted.
 pub struct BackgroundThreads {
@@ -283,13 +293,13 @@ pub struct BackgroundThreads {
 }
 
 impl BackgroundThreads {
-    /// Starts a thread for each job; if `manual`, leaves them to the callers that wait for them.
+    /// Starts a thread for each job, or leaves the jobs to the callers that wait for them.
     /// Memtables are flushed when they have `flushed_at` bytes.
     pub fn start(
         state: &Arc<EngineState>,
         generation: &Arc<Generation>,
         flushed_at: u64,
-        manual: bool,
+        scheduling: Scheduling,
     ) -> Result<Self, KvError> {
         generation.resume();
         let background_job = |job| BackgroundJob::new(job, generation, flushed_at);
@@ -297,7 +307,7 @@ impl BackgroundThreads {
         let generation = Arc::clone(generation);
         let mut background = Self { state, generation, threads: Vec::new(), is_stopped: false };
 
-        if manual {
+        if scheduling == Scheduling::Manual {
             let jobs = [Job::Flush, Job::Compact].map(|job| background_job(job).into_manual());
             background.state.set_manual_jobs(Some(jobs));
             return Ok(background);

@@ -147,6 +147,7 @@ impl Cursor {
             Direction::Backward => self.items.next_back(),
         };
         let Some(mut item) = item else { return false };
+        // lsm-tree gives the place of each part in the block as its start and its end.
         self.key = match &item.prefix {
             Some(prefix) => {
                 [&self.block[prefix.0..prefix.1], &self.block[item.key.0..item.key.1]].concat().into()

@@ -147,8 +147,8 @@ use self::{
     errors::failure,
     excision::Keep,
     format::Format,
-    generation::Generation,
-    jobs::BackgroundThreads,
+    generation::{Generation, Totals},
+    jobs::{BackgroundThreads, Scheduling},
     limits::{Limits, VALUE_FILES_MAX},
     reads::LastHead,
     snapshot::FjallSnapshot,
@@ -198,8 +198,7 @@ pub struct FjallKv {
     format: Arc<Format>,
     /// The number of the newest generation, live or staged.
     newest: u64,
-    /// Whether it has no threads, so that callers run its jobs.
-    manual: bool,
+    scheduling: Scheduling,
     /// The entry that was last read without its tail (`reads.rs`).
     last_head: Mutex<Option<LastHead>>,
 }
@@ -331,14 +330,14 @@ impl FjallViews {
 impl FjallKv {
     /// Opens the engine in `directory`, which is created if it does not exist.
     pub fn open(directory: &Path, options: FjallOptions) -> Result<Self, KvError> {
-        Self::open_with(directory, options, false)
+        Self::open_with(directory, options, Scheduling::Threads)
     }
 
     /// Opens the engine without background threads, for tests: a caller that waits for a job runs
     /// it, and [`FjallKv::step`] runs a step on request.
     #[doc(hidden)]
     pub fn open_without_threads(directory: &Path, options: FjallOptions) -> Result<Self, KvError> {
-        Self::open_with(directory, options, true)
+        Self::open_with(directory, options, Scheduling::Manual)
     }
 
     /// Runs a step of a job, if there is something to do.
@@ -394,16 +393,17 @@ impl Kv for FjallKv {
     }
 
     fn switch(&mut self, mut staged: FjallStaging) -> Result<(), KvError> {
-        staged.flush(true)?;
+        staged.flush(Totals::Write)?;
         sync_directory(&self.directory)?;
         make_live(staged.number, &staged.generation)?;
 
-        self.state.with_snapshot(|visible| visible.tables.generation().retire(true));
+        self.state.with_snapshot(|visible| visible.tables.generation().retire());
         self.background.stop();
         self.state.replace(staged.view);
         self.state.originals().adopt(&staged.generation, None)?;
+        let flushed_at = self.options.layer_bytes;
         self.background =
-            BackgroundThreads::start(&self.state, &staged.generation, self.options.layer_bytes, self.manual)?;
+            BackgroundThreads::start(&self.state, &staged.generation, flushed_at, self.scheduling)?;
         Ok(())
     }
 
@@ -412,7 +412,7 @@ impl Kv for FjallKv {
     }
 
     fn take_findings(&mut self) -> Findings {
-        examination::take_findings(&self.state, &mut self.background, self.manual)
+        examination::take_findings(&self.state, &mut self.background, self.scheduling)
     }
 
     fn excise(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
@@ -459,9 +459,9 @@ pub struct FjallStaging {
 }
 
 impl FjallStaging {
-    fn flush(&mut self, is_last: bool) -> Result<(), KvError> {
+    fn flush(&mut self, totals: Totals) -> Result<(), KvError> {
         let FjallSnapshot { memtable, tables, .. } = &self.view;
-        separation::flush(tables, memtable, &BTreeSet::new(), is_last)?;
+        separation::flush(tables, memtable, &BTreeSet::new(), totals)?;
         self.view = FjallSnapshot::of(&self.generation);
         Ok(())
     }
@@ -474,7 +474,7 @@ impl Staging for FjallStaging {
         if bytes < self.layer_bytes {
             return Ok(());
         }
-        let flushed = self.flush(false);
+        let flushed = self.flush(Totals::Omit);
         // A failure does no harm while there is room in memory: the next batch tries again.
         if bytes < MEMTABLES_MAX * self.layer_bytes { Ok(()) } else { flushed }
     }
@@ -501,7 +501,7 @@ fn make_live(number: u64, generation: &Generation) -> Result<(), KvError> {
     let expected = generation.sibling(number);
     let found = generation.path();
     assert!(found == expected, "expected to make {expected:?} live, found {found:?}");
-    generation.retire(false);
+    generation.keep_files();
     generation.format().make_live(number)
 }
 
@@ -519,10 +519,10 @@ mod tests {
     }
 
     /// An engine in a new directory, with memtables of this size.
-    fn create(layer_bytes: u64, manual: bool) -> (tempfile::TempDir, FjallKv) {
+    fn create(layer_bytes: u64, scheduling: Scheduling) -> (tempfile::TempDir, FjallKv) {
         let directory = tempfile::tempdir().unwrap();
         let options = FjallOptions { layer_bytes, ..FjallOptions::default() };
-        let kv = FjallKv::open_with(directory.path(), options, manual).unwrap();
+        let kv = FjallKv::open_with(directory.path(), options, scheduling).unwrap();
         (directory, kv)
     }
 
@@ -542,7 +542,7 @@ mod tests {
 
     #[test]
     fn a_new_trouble_does_not_hide_an_older_one() {
-        let (_directory, kv) = create(1 << 20, true);
+        let (_directory, kv) = create(1 << 20, Scheduling::Manual);
         for (job, doing) in [(Job::Compact, "merging"), (Job::Flush, "flushing")] {
             kv.state.record_result(job, &Err(errors::failure(doing, "no space")));
         }
@@ -552,7 +552,7 @@ mod tests {
 
     #[test]
     fn what_was_persisted_is_there_again() {
-        let (directory, mut kv) = create(1 << 20, false);
+        let (directory, mut kv) = create(1 << 20, Scheduling::Threads);
         kv.write(put("a", "1")).unwrap();
         kv.write(put("b", "2")).unwrap();
         kv.persist().unwrap();
@@ -565,7 +565,7 @@ mod tests {
 
     #[test]
     fn batches_that_were_not_persisted_are_lost_from_the_end() {
-        let (directory, mut kv) = create(1 << 20, false);
+        let (directory, mut kv) = create(1 << 20, Scheduling::Threads);
         kv.write(put("a", "1")).unwrap();
         let sequence = kv.begin_persist().unwrap();
         while kv.persisted().unwrap() < sequence {
@@ -581,7 +581,7 @@ mod tests {
     /// The tables of a memtable exist a moment before they become visible.
     #[test]
     fn a_snapshot_shows_nothing_of_what_is_flushed_after_it() {
-        let (_directory, mut kv) = create(1 << 20, true);
+        let (_directory, mut kv) = create(1 << 20, Scheduling::Manual);
         let list = |visible: &FjallSnapshot| -> Vec<Entry> {
             visible.scan(Space::Current, Span::ALL, Direction::Forward).map(Result::unwrap).collect()
         };
@@ -591,7 +591,7 @@ mod tests {
         kv.write(put("a", "2")).unwrap();
         let generation = Arc::clone(before.tables.generation());
         let frozen = kv.state.freeze(0).expect("something was written");
-        generation.flush(frozen.memtable.writes(), 0, true, None).unwrap();
+        generation.flush(frozen.memtable.writes(), 0, Totals::Write, None).unwrap();
         // The compactor may do this at any time.
         kv.state.install_compacted(&generation);
         assert_eq!(kv.snapshot().tables.newest(), before.tables.newest(), "it is not shown yet");
@@ -606,7 +606,7 @@ mod tests {
     // reader.
     #[test]
     fn the_last_reader_of_merged_tables_does_not_remove_them() {
-        let (directory, mut kv) = create(1 << 20, true);
+        let (directory, mut kv) = create(1 << 20, Scheduling::Manual);
         let tables =
             || fs::read_dir(directory.path().join("generation-1/keyspaces/1/tables")).unwrap().count();
         for value in ["1", "2", "3"] {
@@ -624,7 +624,7 @@ mod tests {
     /// An attempt can fail right after it has changed the tree's pointer.
     #[test]
     fn a_failed_attempt_leaves_the_tree_as_it_was() {
-        let (directory, mut kv) = create(1 << 20, true);
+        let (directory, mut kv) = create(1 << 20, Scheduling::Manual);
         kv.write(put("a", "1")).unwrap();
         kv.persist().unwrap();
         let generation = Arc::clone(kv.snapshot().tables.generation());
@@ -637,7 +637,7 @@ mod tests {
 
     #[test]
     fn what_nothing_shows_any_more_takes_no_room_after_defragmentation() {
-        let (directory, mut kv) = create(64 << 10, false);
+        let (directory, mut kv) = create(64 << 10, Scheduling::Threads);
         let write = |kv: &mut FjallKv, turn: u8| {
             for key in 0..500_u32 {
                 // The value is random enough that compression does not shrink it.
@@ -668,7 +668,7 @@ mod tests {
     #[test]
     fn layers_that_grow_full_are_written_while_the_writer_goes_on() {
         const KEYS: u32 = 20_000;
-        let (directory, mut kv) = create(64 << 10, false);
+        let (directory, mut kv) = create(64 << 10, Scheduling::Threads);
         let batch = |number: u32| {
             let mut batch = Batch::default();
             let value = Bytes::copy_from_slice(&number.to_be_bytes());
@@ -704,7 +704,7 @@ mod tests {
 
     #[test]
     fn a_backlog_shows_before_the_writer_has_to_wait() {
-        let (_directory, mut kv) = create(1_000, true);
+        let (_directory, mut kv) = create(1_000, Scheduling::Manual);
         let mut write = |key| {
             kv.write(put(key, vec![0; 2_000])).unwrap();
             kv.views().is_backlogged()
@@ -715,7 +715,7 @@ mod tests {
     // Guarantee (store): Installing a snapshot replaces the store atomically.
     #[test]
     fn a_switch_replaces_the_content_and_old_snapshots_stay_readable() {
-        let (directory, mut kv) = create(1 << 20, true);
+        let (directory, mut kv) = create(1 << 20, Scheduling::Manual);
         kv.write(put("old", "1")).unwrap();
         let before = kv.snapshot();
         let mut staged = kv.stage().unwrap();
@@ -735,7 +735,7 @@ mod tests {
 
     #[test]
     fn a_content_that_was_never_switched_to_leaves_nothing() {
-        let (directory, mut kv) = create(1 << 20, false);
+        let (directory, mut kv) = create(1 << 20, Scheduling::Threads);
         kv.write(put("old", "1")).unwrap();
         kv.persist().unwrap();
         drop(kv.stage().unwrap());
@@ -751,7 +751,7 @@ mod tests {
     /// The engine cannot tell a failure before the rename from one after it.
     #[test]
     fn a_failed_switch_keeps_both_contents() {
-        let (directory, mut kv) = create(1 << 20, false);
+        let (directory, mut kv) = create(1 << 20, Scheduling::Threads);
         let mut staged = kv.stage().unwrap();
         staged.write(put("new", "1")).unwrap();
         let obstacle = directory.path().join("CURRENT.new");

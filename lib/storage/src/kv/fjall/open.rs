@@ -25,10 +25,10 @@ use super::{
         read_current, remove_generations, sync_directory, unused_generation,
     },
     engine_state::EngineState,
-    errors::{damage, failed},
+    errors::{file_damage, io_failure},
     format::Format,
     generation::{Generation, LEDGER_KEY, LIVE_BYTES_KEY, prefixed},
-    jobs::BackgroundThreads,
+    jobs::{BackgroundThreads, Scheduling},
     make_live,
     original_marks::marked,
     recovery_check::{CheckedGeneration, has_content},
@@ -106,11 +106,11 @@ impl CheckedStore {
     /// # Errors
     /// When the directory cannot be written.
     pub fn open(self, options: FjallOptions) -> Result<FjallKv, KvError> {
-        self.open_with(options, false)
+        self.open_with(options, Scheduling::Threads)
     }
 
-    /// As `open`. A `manual` engine starts no threads.
-    pub(super) fn open_with(self, options: FjallOptions, manual: bool) -> Result<FjallKv, KvError> {
+    /// As `open`, with or without threads.
+    pub(super) fn open_with(self, options: FjallOptions, scheduling: Scheduling) -> Result<FjallKv, KvError> {
         let Self { directory, live } = self;
         let newest = live.as_ref().map_or(FIRST_GENERATION, |live| live.number);
         let separates_values = live.as_ref().is_some_and(|live| live.separates_values);
@@ -122,7 +122,7 @@ impl CheckedStore {
 
         let state = Arc::new(EngineState::new(FjallSnapshot::of(&live)));
         state.originals().adopt(&live, None)?;
-        let background = BackgroundThreads::start(&state, &live, options.layer_bytes, manual)?;
+        let background = BackgroundThreads::start(&state, &live, options.layer_bytes, scheduling)?;
         Ok(FjallKv {
             directory,
             options,
@@ -130,19 +130,23 @@ impl CheckedStore {
             state,
             format,
             newest,
-            manual,
+            scheduling,
             last_head: Mutex::default(),
         })
     }
 }
 
 impl FjallKv {
-    pub(super) fn open_with(directory: &Path, options: FjallOptions, manual: bool) -> Result<Self, KvError> {
+    pub(super) fn open_with(
+        directory: &Path,
+        options: FjallOptions,
+        scheduling: Scheduling,
+    ) -> Result<Self, KvError> {
         let checked = CheckedStore::of(directory)?;
         if let Some(damage) = checked.damage().next() {
             return Err(damage.clone());
         }
-        checked.open_with(options, manual)
+        checked.open_with(options, scheduling)
     }
 }
 
@@ -161,7 +165,7 @@ impl Live {
         };
         // The write of `CURRENT` was lost, or a crash came just before it.
         let error =
-            damage(&directory.join(CURRENT), format!("it names an original of generation {successor}"));
+            file_damage(&directory.join(CURRENT), format!("it names an original of generation {successor}"));
         Ok(Live { misnamed: Some(error), ..Live::check(directory, successor, separates_values)? })
     }
 
@@ -170,7 +174,7 @@ impl Live {
         let generation = CheckedGeneration::of(&generation_path(directory, number))?;
         let separates_values = is_named_separating || generation.get(&LEDGER_KEY)?.is_some();
         let misnamed = (separates_values != is_named_separating)
-            .then(|| damage(&directory.join(CURRENT), "it names format 3, but the store has format 4"));
+            .then(|| file_damage(&directory.join(CURRENT), "it names format 3, but the store has format 4"));
         Ok(Self { number, separates_values, generation, misnamed })
     }
 
@@ -181,7 +185,8 @@ impl Live {
             if successor_of(directory, numbers, number).is_some() {
                 continue;
             }
-            let live = match Live::check(directory, number, false) {
+            let is_named_separating = false;
+            let live = match Live::check(directory, number, is_named_separating) {
                 Ok(live) => live,
                 Err(KvError::Damaged { .. }) => continue,
                 Err(error) => return Err(error),
@@ -206,7 +211,7 @@ impl Live {
         let live = Generation::open(generation_path(directory, self.number), options, format)?;
         // A generation is opened as retired, which means that dropping it removes its files. That
         // is turned off first, because an error below drops it.
-        live.retire(false);
+        live.keep_files();
         if self.misnamed.is_some() {
             point_to(directory, self.number, self.separates_values)?;
         }
@@ -229,12 +234,12 @@ fn misnaming(directory: &Path, found: Current, first: Option<u64>) -> KvError {
     match found {
         Current::Generation { number, .. } => {
             let path = generation_path(directory, number);
-            damage(&path, format!("{CURRENT} names it, and it does not exist"))
+            file_damage(&path, format!("{CURRENT} names it, and it does not exist"))
         }
-        Current::Missing => damage(&current, format!("it is missing although there is {there}")),
-        Current::Creating => damage(&current, format!("it says `creating` although there is {there}")),
+        Current::Missing => file_damage(&current, format!("it is missing although there is {there}")),
+        Current::Creating => file_damage(&current, format!("it says `creating` although there is {there}")),
         Current::Damaged(text) => {
-            damage(&current, format!("expected a generation and its format, found {text:?}"))
+            file_damage(&current, format!("expected a generation and its format, found {text:?}"))
         }
     }
 }
@@ -258,7 +263,7 @@ pub fn new_catalog(
 ) -> Result<PathBuf, KvError> {
     let path = generation_path(directory, unused_generation(directory, FIRST_GENERATION)?);
     // It is dropped at once, and keeps its files only if it is not retired.
-    Generation::open(path.clone(), options, format)?.retire(false);
+    Generation::open(path.clone(), options, format)?.keep_files();
     Ok(path.join(KEYSPACES).join(CATALOG))
 }
 
@@ -267,7 +272,7 @@ fn create_first(
     options: &FjallOptions,
     format: &Arc<Format>,
 ) -> Result<Arc<Generation>, KvError> {
-    fs::create_dir_all(directory).map_err(failed("creating", directory))?;
+    fs::create_dir_all(directory).map_err(io_failure("creating", directory))?;
     remove_generations(directory, &BTreeSet::new())?;
     point_to_none(directory)?;
     let generation = Generation::open(generation_path(directory, FIRST_GENERATION), options, format)?;

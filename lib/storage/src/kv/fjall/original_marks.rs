@@ -12,7 +12,7 @@ use std::{
 
 use super::{
     KvError,
-    errors::{failed, unreadable},
+    errors::{io_failure, unreadable},
     removal::{Proof, remove_file},
 };
 
@@ -36,19 +36,19 @@ pub fn is_mark(name: &std::ffi::OsStr) -> bool {
 /// Makes a generation keep another, durably.
 pub fn mark(generation: &Path, original: u64) -> Result<(), KvError> {
     let path = path_of(generation, original);
-    File::create(&path).map_err(failed("creating", &path))?;
+    File::create(&path).map_err(io_failure("creating", &path))?;
     sync_marks(generation)
 }
 
 /// Removes a mark, durably.
 pub fn unmark(generation: &Path, original: u64) -> Result<(), KvError> {
     let path = path_of(generation, original);
-    remove_file(&path, Proof::GapsClosed).map_err(failed("removing", &path))?;
+    remove_file(&path, Proof::GapsClosed).map_err(io_failure("removing", &path))?;
     sync_marks(generation)
 }
 
 fn sync_marks(generation: &Path) -> Result<(), KvError> {
-    File::open(generation).and_then(|opened| opened.sync_all()).map_err(failed("syncing", generation))
+    File::open(generation).and_then(|opened| opened.sync_all()).map_err(io_failure("syncing", generation))
 }
 
 fn path_of(generation: &Path, original: u64) -> PathBuf {

@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use super::{KvError, errors::damaged};
+use super::{KvError, errors::disk_damage};
 
 /// How long a panic waits for its error to be written.
 const PRINT_TIME_MAX: Duration = Duration::from_secs(5);
@@ -66,7 +66,7 @@ fn print(error: KvError) {
 
 fn refusal(path: &Path, message: Option<&str>) -> KvError {
     let message = message.unwrap_or("no message");
-    damaged(path, format!("expected files that the engine can read, found that it panics ({message})"))
+    disk_damage(path, format!("expected files that the engine can read, found that it panics ({message})"))
 }
 
 #[cfg(test)]
@@ -93,7 +93,7 @@ mod tests {
         }
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("generation");
-        Generation::open(path.clone(), &FjallOptions::default(), &format).unwrap().retire(false);
+        Generation::open(path.clone(), &FjallOptions::default(), &format).unwrap().keep_files();
         fs::create_dir(path.join("keyspaces/1/tables/folder")).unwrap();
         let output = Command::new("sh")
             .args(["-c", r#"ulimit -c 0; exec "$0" "$@""#])

@@ -3,8 +3,6 @@
 //! A large value has a *head* in its table, and a *tail* in a value file (`separation.rs`). Unlike
 //! a snapshot, the writer times its reads of `Current`, the space of the newest versions. If they
 //! often wait for the disk (`slow_reads.rs`), other threads read its next keys ahead.
-//!
-//! `look_up` returns `Err` with the tables if no memtable has the key.
 
 use std::{
     sync::{Arc, MutexGuard, PoisonError, Weak},
@@ -15,7 +13,10 @@ use bytes::Bytes;
 
 use super::{
     Direction, Entry, FjallKv, FjallViews, Head, KvError, Reader, Space, Span,
-    slow_reads::has_waited_for_disk, snapshot, tables::Tables, value_pointer::Stored,
+    slow_reads::has_waited_for_disk,
+    snapshot::{self, Lookup},
+    tables::Tables,
+    value_pointer::Stored,
 };
 
 /// A longer tail is neither timed nor read ahead, because it takes long also from memory.
@@ -47,7 +48,7 @@ impl FjallViews {
     /// left to the reader that needs the key.
     #[doc(hidden)]
     pub fn read_ahead(&self, key: &[u8]) {
-        let Err(tables) = self.state.look_up(Space::Current, key) else { return };
+        let Lookup::AskTables(tables) = self.state.look_up(Space::Current, key) else { return };
         let Some(entry) = tables.peek(Space::Current, key) else { return };
         if tables.has_pointers(Space::Current)
             && let Ok(stored) = Stored::decode(entry)
@@ -78,7 +79,7 @@ impl FjallKv {
 impl Reader for FjallKv {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         let tables = match self.state.look_up(space, key) {
-            Err(tables) if space == Space::Current => tables,
+            Lookup::AskTables(tables) if space == Space::Current => tables,
             lookup => return snapshot::get(lookup, space, key),
         };
         let last = self.last_head().take();
@@ -101,7 +102,7 @@ impl Reader for FjallKv {
 
     fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
         let tables = match self.state.look_up(space, key) {
-            Err(tables) if space == Space::Current => tables,
+            Lookup::AskTables(tables) if space == Space::Current => tables,
             lookup => return snapshot::get_head(lookup, space, key),
         };
         let Some(stored) = self.timed(|| snapshot::stored(&tables, space, key))? else { return Ok(None) };

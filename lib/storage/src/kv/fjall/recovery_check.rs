@@ -45,13 +45,15 @@ use super::{
     block_checksums::BlockChecksums,
     blocks::{Inspection, inspect},
     current_file::{replace_file_through, sync_directory},
-    errors::{damage, damaged, failed, foreign, is_bad_sector, missing, table_error, unreadable},
+    errors::{
+        disk_damage, file_damage, foreign, io_failure, is_bad_sector, missing, table_error, unreadable,
+    },
     limits::Limits,
     panics::catch_panic,
     removal::{Proof, remove_file},
     spare_manifest,
     table_reader::{OpenTables, Run, look_up},
-    tolerant_read::read_whole,
+    tolerant_read::{Access, read_whole},
     tree_format::{
         CATALOG, CONTENT, KEYSPACES, ListedTable, POINTER_BYTES, TABLES, TREE_POINTER, decode_manifest,
         encode_pointer, has_sound_contents,
@@ -128,23 +130,23 @@ impl CheckedGeneration {
                     // The usual temporary name for a manifest, `v<n>.new`, would look like a
                     // manifest itself.
                     let fresh = self.path.join("mended.new");
-                    replace_file_through(&fresh, path, content).map_err(failed("rebuilding", path))?;
+                    replace_file_through(&fresh, path, content).map_err(io_failure("rebuilding", path))?;
                 }
                 Mend::Catalog => {
                     let new = new_catalog()?;
                     let catalog = self.path.join(KEYSPACES).join(CATALOG);
                     if catalog.exists() {
                         let aside = new.with_extension("damaged");
-                        fs::rename(&catalog, aside).map_err(failed("moving", &catalog))?;
+                        fs::rename(&catalog, aside).map_err(io_failure("moving", &catalog))?;
                     }
-                    fs::rename(new, &catalog).map_err(failed("rebuilding", &catalog))?;
+                    fs::rename(new, &catalog).map_err(io_failure("rebuilding", &catalog))?;
                     sync_directory(&self.path.join(KEYSPACES))?;
                 }
             }
         }
 
         for leftover in &self.leftovers {
-            remove_file(leftover, Proof::RemovedBefore).map_err(failed("removing", leftover))?;
+            remove_file(leftover, Proof::RemovedBefore).map_err(io_failure("removing", leftover))?;
         }
 
         for table in &self.content.tables {
@@ -155,7 +157,7 @@ impl CheckedGeneration {
 
         if !self.has_journal {
             let journal = self.path.join("0.jnl");
-            File::create_new(&journal).map_err(failed("creating", &journal))?;
+            File::create_new(&journal).map_err(io_failure("creating", &journal))?;
             sync_directory(&self.path)?;
         }
         Ok(())
@@ -239,22 +241,22 @@ impl Lock {
     fn acquire(path: &Path) -> Result<Self, KvError> {
         let file = File::options().read(true).write(true).open(path).map_err(|error| match error.kind() {
             // It is not created here: a running process may hold the one that was removed.
-            io::ErrorKind::NotFound => damage(
+            io::ErrorKind::NotFound => file_damage(
                 path,
                 "it is missing; make sure that no process uses the store, and create it as an empty file",
             ),
             _ if is_bad_sector(&error) => unreadable(path)(error),
-            _ => failed("opening", path)(error),
+            _ => io_failure("opening", path)(error),
         })?;
         for retries in 0..=LOCK_RETRIES_MAX {
             match file.try_lock() {
                 Ok(()) => return Ok(Self(file)),
-                Err(TryLockError::Error(error)) => return Err(failed("locking", path)(error)),
+                Err(TryLockError::Error(error)) => return Err(io_failure("locking", path)(error)),
                 Err(TryLockError::WouldBlock) if retries < LOCK_RETRIES_MAX => thread::sleep(LOCK_PAUSE),
                 Err(TryLockError::WouldBlock) => {}
             }
         }
-        Err(failed("locking", path)(io::Error::other("another process has it open")))
+        Err(io_failure("locking", path)(io::Error::other("another process has it open")))
     }
 }
 
@@ -272,7 +274,7 @@ fn check_format(path: &Path) -> Result<(), KvError> {
     }
     let expected = FORMAT_MARKER.escape_ascii();
     let found = found[..found.len().min(QUOTED_BYTES_MAX)].escape_ascii();
-    Err(damaged(path, format!("expected \"{expected}\", found \"{found}\"")))
+    Err(disk_damage(path, format!("expected \"{expected}\", found \"{found}\"")))
 }
 
 /// Checks that fjall's journals are empty, and returns whether there is one.
@@ -295,7 +297,7 @@ fn check_journals(generation: &Path, mends: &mut Vec<(Mend, KvError)>) -> Result
         }
         if first != [0] {
             let advice = "the store does not need it: move it out of the data directory";
-            return Err(damage(&entry.path, format!("expected an empty journal, found data; {advice}")));
+            return Err(file_damage(&entry.path, format!("expected an empty journal, found data; {advice}")));
         }
         has_journal = true;
     }
@@ -312,7 +314,7 @@ fn content_keyspace(keyspaces: &Path, catalog: &Tree) -> Result<PathBuf, KvError
             Some(id) if content.is_none() && catalog.names_content(id)? => content = Some(entry.path),
             Some(_) if catalog.tables.is_empty() => {
                 let pointer = catalog.directory.join(TREE_POINTER);
-                return Err(damaged(&pointer, "expected it to name a version with tables, found none"));
+                return Err(disk_damage(&pointer, "expected it to name a version with tables, found none"));
             }
             _ => return Err(foreign(&entry.path)),
         }
@@ -399,13 +401,15 @@ impl CheckedTable {
     fn of(tree: &Path, listed: &ListedTable, must_be_sound: bool) -> Result<Self, KvError> {
         let path = tree.join(TABLES).join(listed.id.to_string());
         let new_checksums = verify_table(&path, listed.checksum, must_be_sound)?;
-        Ok(Self { table: open_table(&path, listed, false)?, level: listed.level, new_checksums })
+        let pins = false;
+        Ok(Self { table: open_table(&path, listed, pins)?, level: listed.level, new_checksums })
     }
 
     /// Checks the filter and the index too, if fjall reads them when it opens the table.
     fn with_pinned_blocks(self, listed: &ListedTable) -> Result<Self, KvError> {
         if listed.level <= PINNED_LEVEL_MAX {
-            open_table(&self.table.path, listed, true)?;
+            let pins = true;
+            open_table(&self.table.path, listed, pins)?;
         }
         Ok(self)
     }
@@ -417,7 +421,8 @@ pub fn open_tables(tree: &Path) -> Result<Vec<Table>, KvError> {
         Ok(listed) => listed,
         Err(error) => spare_manifest::mend(tree).ok_or(error)?.tables,
     };
-    listed.iter().map(|listed| Ok(CheckedTable::of(tree, listed, false)?.table)).collect()
+    let must_be_sound = false;
+    listed.iter().map(|listed| Ok(CheckedTable::of(tree, listed, must_be_sound)?.table)).collect()
 }
 
 /// Verifies the *end* of a table, which is its metadata, its table of contents and its trailer, or
@@ -426,7 +431,7 @@ pub fn open_tables(tree: &Path) -> Result<Vec<Table>, KvError> {
 /// This comes before the table is opened, because lsm-tree allocates memory by a count in the end
 /// before it compares a checksum, which can abort the process.
 fn verify_table(path: &Path, checksum: u128, must_be_sound: bool) -> Result<Option<BlockChecksums>, KvError> {
-    let mismatch = || damaged(path, "its checksum does not match");
+    let mismatch = || disk_damage(path, "its checksum does not match");
     if let Some(saved) = BlockChecksums::load(path, checksum)
         && !must_be_sound
     {
@@ -448,7 +453,7 @@ fn verify_table(path: &Path, checksum: u128, must_be_sound: bool) -> Result<Opti
 
 /// Whether the end of a damaged table without a list of checksums can be read and trusted.
 fn has_trusted_end(path: &Path, checksum: u128) -> Result<bool, KvError> {
-    let mut content = read_whole(path, false).map_err(unreadable(path))?;
+    let mut content = read_whole(path, Access::Cached).map_err(unreadable(path))?;
     let has_contents = has_sound_contents(&content.bytes);
     let is_trusted = match inspect(&mut content.bytes, checksum, None) {
         Inspection::Sound(_) => true,
@@ -474,7 +479,7 @@ fn open_table(path: &Path, listed: &ListedTable, pins: bool) -> Result<Table, Kv
     let table = catch_panic(path, open)?.map_err(table_error(path))?;
     match table.id() {
         id if id == listed.id => Ok(table),
-        id => Err(damaged(path, format!("expected table {}, found table {id}", listed.id))),
+        id => Err(disk_damage(path, format!("expected table {}, found table {id}", listed.id))),
     }
 }
 
@@ -503,7 +508,7 @@ fn check_order(tables: &[CheckedTable]) -> Result<(), KvError> {
                 table.id(),
                 newer.get_highest_seqno()
             );
-            return Err(damaged(&newer.path, evidence));
+            return Err(disk_damage(&newer.path, evidence));
         }
         if *level == 0 {
             first_level.push(table);
@@ -516,14 +521,15 @@ fn read_manifest(tree: &Path) -> Result<Vec<ListedTable>, KvError> {
     let pointer_path = tree.join(TREE_POINTER);
     let pointer = fs::read(&pointer_path).map_err(unreadable(&pointer_path))?;
     let Some(version) = pointer.first_chunk().copied().map(u64::from_le_bytes) else {
-        return Err(damaged(
+        return Err(disk_damage(
             &pointer_path,
             format!("expected {POINTER_BYTES} bytes, found {}", pointer.len()),
         ));
     };
     let path = tree.join(format!("v{version}"));
     // It is unknown which of the two files is wrong.
-    let either = |evidence| damaged(&path, format!("{evidence}, or {} is damaged", pointer_path.display()));
+    let either =
+        |evidence| disk_damage(&path, format!("{evidence}, or {} is damaged", pointer_path.display()));
     let manifest = fs::read(&path).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => either("it is missing"),
         _ => unreadable(&path)(error),
@@ -531,7 +537,7 @@ fn read_manifest(tree: &Path) -> Result<Vec<ListedTable>, KvError> {
     if pointer != encode_pointer(version, &manifest) {
         return Err(either("its checksum does not match"));
     }
-    decode_manifest(&manifest).ok_or_else(|| damaged(&path, "expected a list of tables, found none"))
+    decode_manifest(&manifest).ok_or_else(|| disk_damage(&path, "expected a list of tables, found none"))
 }
 
 /// Refuses foreign names in the folder of the tables, and returns the leftovers of removed tables.

@@ -21,15 +21,17 @@ use super::{
     block_checksums::BlockChecksums,
     blocks::{Entries, inspect, write_table},
     current_file::{generation_path, generations, replace_file},
-    errors::{damaged, failed},
+    errors::{disk_damage, io_failure},
     excision::by_space,
+    generation::Totals,
+    jobs::Scheduling,
     memtable::Memtable,
     original_marks::marked,
     removal::{Proof, remove_file},
     restoration::restore_tables,
     separation, spare_manifest,
     tables::Tables,
-    tolerant_read::read_whole,
+    tolerant_read::{Access, read_whole},
     tree_format::{TABLES, TREE_POINTER, decode_manifest, encode_pointer, with_checksum, without_table},
     value_set::VALUES,
 };
@@ -59,7 +61,7 @@ impl Remains {
     /// When it is unknown which tables count, or `scratch` cannot be written.
     pub fn open(directory: &Path, scratch: &Path, keeps_blocks: bool) -> Result<Self, KvError> {
         let mut links = Vec::new();
-        mirror(directory, scratch, &mut links).map_err(failed("copying", directory))?;
+        mirror(directory, scratch, &mut links).map_err(io_failure("copying", directory))?;
         restore_tables(scratch)?;
         // The path in `directory` for one in `scratch`, for the report.
         let real_path = |path: &Path| path.strip_prefix(scratch).map(|name| directory.join(name)).ok();
@@ -110,10 +112,15 @@ impl FjallKv {
         let from = generation_path(damaged_directory, self.format.live()).join(VALUES);
         if from.is_dir() {
             mirror(&from, generation.values().folder.path(), &mut Vec::new())
-                .map_err(failed("copying", &from))?;
+                .map_err(io_failure("copying", &from))?;
             generation.values().adopt_files()?;
             // An empty flush writes the new ledger, which an excision reads from the tables.
-            separation::flush(&Tables::of(&generation), &Memtable::default(), &BTreeSet::new(), true)?;
+            separation::flush(
+                &Tables::of(&generation),
+                &Memtable::default(),
+                &BTreeSet::new(),
+                Totals::Write,
+            )?;
             self.state.replace(FjallSnapshot::of(&generation));
         }
         Ok(())
@@ -122,7 +129,7 @@ impl FjallKv {
 
 /// Opens an engine, and reads all that a store needs to start.
 fn open_with_metadata(directory: &Path) -> Result<FjallKv, KvError> {
-    let engine = CheckedStore::of(directory)?.open_with(FjallOptions::default(), true)?;
+    let engine = CheckedStore::of(directory)?.open_with(FjallOptions::default(), Scheduling::Manual)?;
     for space in [Space::Lease, Space::Meta, Space::Count] {
         for entry in engine.scan(space, Span::ALL, Direction::Forward) {
             entry?;
@@ -186,7 +193,7 @@ fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result
     let Listed { tree, version, manifest, id, checksum, .. } = listed;
     let all_keys = Span { start: Bytes::from_static(&[0]), end: None };
     let mut bytes = if keeps_blocks {
-        read_whole(table, false).map_err(failed("reading", table))?.bytes
+        read_whole(table, Access::Cached).map_err(io_failure("reading", table))?.bytes
     } else {
         Vec::new()
     };
@@ -208,14 +215,14 @@ fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result
         without_table(&manifest, id)
     } else {
         // The table is a link to the damaged file, which must not be overwritten.
-        remove_file(table, Proof::FollowsFromOthers).map_err(failed("removing", table))?;
+        remove_file(table, Proof::FollowsFromOthers).map_err(io_failure("removing", table))?;
         with_checksum(&manifest, checksum, write_table(table, id, sound)?)
     };
 
-    let manifest = new_manifest.ok_or_else(|| damaged(tree, "expected a list of tables, found none"))?;
+    let manifest = new_manifest.ok_or_else(|| disk_damage(tree, "expected a list of tables, found none"))?;
     replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest))
         .and_then(|()| replace_file(&tree.join(format!("v{version}")), &manifest))
-        .map_err(failed("writing", tree))?;
+        .map_err(io_failure("writing", tree))?;
     Ok(lost)
 }
 

@@ -15,10 +15,10 @@ use super::{
     block_checksums::BlockChecksums,
     blocks::{Entries, Inspection, inspect, restore_table, write_table},
     current_file::{generation_path, generations, replace_file, replace_file_through},
-    errors::{damaged, failed},
+    errors::{disk_damage, io_failure},
     original_marks::marked,
     spare_manifest::{self, read_both, verify},
-    tolerant_read::read_whole,
+    tolerant_read::{Access, read_whole},
     tree_format::{
         CATALOG, KEYSPACES, ListedTable, TABLES, TREE_POINTER, decode_manifest, encode_pointer, with_table,
     },
@@ -82,7 +82,7 @@ impl Manifest {
             return Ok(false);
         }
 
-        let mut content = read_whole(&path, false).map_err(failed("reading", &path))?;
+        let mut content = read_whole(&path, Access::Cached).map_err(io_failure("reading", &path))?;
         let checksums = BlockChecksums::load(&path, listed.checksum);
         let inspection = inspect(&mut content.bytes, listed.checksum, checksums.as_ref());
         let is_corrected = matches!(inspection, Inspection::Sound(_)) && content.error.is_none();
@@ -102,13 +102,13 @@ impl Manifest {
         let id = self.unused_id()?;
         let checksum = write_table(&self.table_path(id), id, sound)?;
         let bytes = with_table(&self.bytes, listed, id, checksum);
-        self.replace(bytes.ok_or_else(|| damaged(&self.tree, "expected a list of tables, found none"))?)?;
+        self.replace(bytes.ok_or_else(|| disk_damage(&self.tree, "expected a list of tables, found none"))?)?;
         Ok(true)
     }
 
     fn unused_id(&self) -> Result<u64, KvError> {
         let folder = self.tree.join(TABLES);
-        let files = fs::read_dir(&folder).map_err(failed("listing", &folder))?.flatten();
+        let files = fs::read_dir(&folder).map_err(io_failure("listing", &folder))?.flatten();
         let present = files.filter_map(|file| file.file_name().to_str()?.parse::<u64>().ok());
         let listed = decode_manifest(&self.bytes).unwrap_or_default().into_iter().map(|table| table.id);
         Ok(present.chain(listed).max().map_or(0, |last| last + 1))
@@ -120,7 +120,7 @@ impl Manifest {
         // The usual temporary name, `v<n>.new`, would look like a manifest itself.
         replace_file_through(&self.tree.join("manifest.new"), &self.tree.join(format!("v{version}")), &bytes)
             .and_then(|()| replace_file(&self.tree.join(TREE_POINTER), &encode_pointer(version, &bytes)))
-            .map_err(failed("writing", &self.tree))?;
+            .map_err(io_failure("writing", &self.tree))?;
         self.version = version;
         self.bytes = bytes;
         Ok(())

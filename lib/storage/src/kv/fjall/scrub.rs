@@ -22,12 +22,12 @@ use super::{
     KvError, Space,
     blocks::{Inspection, inspect, restore_table},
     engine_state::EngineState,
-    errors::{damaged, failed, unreadable},
+    errors::{disk_damage, io_failure, unreadable},
     generation::Generation,
     liveness::Cursor,
     table_reader::TableReader,
     tables::Tables,
-    tolerant_read::{PIECE_BYTES, read, read_whole},
+    tolerant_read::{Access, PIECE_BYTES, read, read_whole},
     value_pointer::{Extent, Pointer, Stored},
 };
 
@@ -100,7 +100,7 @@ pub fn check_value_files(state: &EngineState, files: &BTreeSet<u64>, pace: Pace<
 /// Writes a damaged table again if its content can be restored. Returns whether it is sound now.
 pub fn mend(state: &EngineState, reader: &TableReader) -> bool {
     let path = &reader.table.path;
-    let Ok(mut content) = read_whole(path, false) else { return false };
+    let Ok(mut content) = read_whole(path, Access::Cached) else { return false };
     if content.error.is_some() {
         return false;
     }
@@ -146,13 +146,13 @@ impl Pass<'_> {
     /// Reads a table from the disk itself, and mends it or notes its damage. Returns its length.
     fn check_table(&mut self, generation: &Generation, reader: &TableReader) -> Result<u64, KvError> {
         let path = &reader.table.path;
-        let content = read_whole(path, true).map_err(failed("reading", path))?;
+        let content = read_whole(path, Access::Direct).map_err(io_failure("reading", path))?;
         if content.error.is_some() || xxh3_128(&content.bytes) != reader.file_checksum() {
             self.result.damaged += 1;
             if !mend(self.state, reader) {
                 let error = match content.error {
                     Some(error) => unreadable(path)(error),
-                    None => damaged(path, "its checksum does not match"),
+                    None => disk_damage(path, "its checksum does not match"),
                 };
                 generation.found().note_table(Bytes::new(), error);
             }
@@ -280,14 +280,15 @@ impl Pass<'_> {
             let folder = &tables.generation().values().folder;
             let path = folder.file_path(file);
             let end = piece.iter().map(|tail| tail.place().end).max().unwrap_or(start);
-            let bytes = read(&path, start..end, true).map_err(failed("reading", &path))?.bytes;
+            let bytes = read(&path, start..end, Access::Direct).map_err(io_failure("reading", &path))?.bytes;
 
             for tail in piece {
                 if tail.matches(&bytes[(tail.offset - start) as usize..][..tail.bytes as usize]) {
                     continue;
                 }
                 self.result.damaged += 1;
-                let cached = read(&path, tail.place(), false).map_err(failed("reading", &path))?.bytes;
+                let cached =
+                    read(&path, tail.place(), Access::Cached).map_err(io_failure("reading", &path))?.bytes;
                 let is_restored = tail.matches(&cached)
                     && folder.restore(file, tail.offset, &cached, tail.checksum).is_ok();
                 if !is_restored {

@@ -40,6 +40,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     Direction, KvError, Layout, Space, Span, Split, TailName, Write,
+    generation::Totals,
     liveness::is_small,
     memtable::Memtable,
     tables::{SEPARATED_SPACES, Tables},
@@ -57,19 +58,18 @@ const TAIL_BYTES_MIN: usize = 384;
 const REPLACED_BYTES_MIN: usize = 1 << 10;
 
 /// Writes a memtable on top of `tables`, which must be the newest, durably and atomically. No entry
-/// gets a pointer into the files `victims`, which the collector is emptying. `is_last` is as for
-/// `Generation::flush`.
+/// gets a pointer into the files `victims`, which the collector is emptying.
 pub fn flush(
     tables: &Tables,
     memtable: &Memtable,
     victims: &BTreeSet<u64>,
-    is_last: bool,
+    totals: Totals,
 ) -> Result<(), KvError> {
     let generation = tables.generation();
     let mut writes = memtable.writes();
     if !generation.format().separates_values() {
         let growth = tables.effect(&writes).growth;
-        return generation.flush(writes, growth, is_last, None);
+        return generation.flush(writes, growth, totals, None);
     }
 
     let values = generation.values();
@@ -98,9 +98,9 @@ pub fn flush(
     }
 
     let effect = tables.effect(&writes);
-    let ledger = is_last.then(|| values.ledger().encode(effect.released));
+    let ledger = (totals == Totals::Write).then(|| values.ledger().encode(effect.released));
     let newest_before = generation.newest();
-    let result = generation.flush(writes, effect.growth, is_last, ledger.as_deref());
+    let result = generation.flush(writes, effect.growth, totals, ledger.as_deref());
     if result.is_ok() {
         values.ledger().mark_durable(effect.released);
         return result;

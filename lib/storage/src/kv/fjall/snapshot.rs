@@ -45,8 +45,10 @@ impl FjallSnapshot {
     /// Looks for a key in the memtables.
     pub fn look_up(&self, space: Space, key: &[u8]) -> Lookup<&Arc<Tables>> {
         let flushing = || self.flushing.as_ref().and_then(|memtable| memtable.get(space, key));
-        // If neither memtable knows the key, the `Err` has the tables to look into (`Lookup`).
-        self.memtable.get(space, key).or_else(flushing).cloned().ok_or(&self.tables)
+        match self.memtable.get(space, key).or_else(flushing) {
+            Some(changed) => Lookup::InMemtable(changed.clone()),
+            None => Lookup::AskTables(&self.tables),
+        }
     }
 
     /// A scan with whole values, which does not borrow `self`.
@@ -129,15 +131,19 @@ impl FjallSnapshot {
     }
 }
 
-/// The result of looking for a key in the memtables: `Ok` with its value, or with `None` if it is
-/// deleted there. `Err` is no failure, but has the tables to look into.
-pub type Lookup<T> = Result<Option<Bytes>, T>;
+/// The result of looking for a key in the memtables.
+pub enum Lookup<T> {
+    /// Its value, or `None` if it is deleted there.
+    InMemtable(Option<Bytes>),
+    /// No memtable knows the key, so these tables have to be read.
+    AskTables(T),
+}
 
 /// Completes a lookup with the whole value.
 pub fn get(lookup: Lookup<impl AsRef<Tables>>, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
     let tables = match lookup {
-        Ok(changed) => return Ok(changed),
-        Err(tables) => tables,
+        Lookup::InMemtable(changed) => return Ok(changed),
+        Lookup::AskTables(tables) => tables,
     };
     let tables = tables.as_ref();
     let Some(stored) = stored(tables, space, key)? else { return Ok(None) };
@@ -151,8 +157,8 @@ pub fn get_head(
     key: &[u8],
 ) -> Result<Option<Head>, KvError> {
     match lookup {
-        Ok(changed) => Ok(changed.map(Head::from)),
-        Err(tables) => Ok(stored(tables.as_ref(), space, key)?.map(Stored::into_head)),
+        Lookup::InMemtable(changed) => Ok(changed.map(Head::from)),
+        Lookup::AskTables(tables) => Ok(stored(tables.as_ref(), space, key)?.map(Stored::into_head)),
     }
 }
 

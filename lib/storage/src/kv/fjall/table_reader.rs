@@ -45,7 +45,7 @@ use super::{
     block_checksums::BlockChecksums,
     blocks::{Inspection, inspect},
     limits::Limits,
-    tolerant_read::read_whole,
+    tolerant_read::{Access, read_whole},
 };
 
 /// Tables that are sorted and do not overlap.
@@ -314,7 +314,7 @@ impl TableReader {
         if let Some(known) = in_memory.or_else(|| self.checksums()) {
             return Ok(known);
         }
-        let mut bytes = read_whole(&self.table.path, false)?.bytes;
+        let mut bytes = read_whole(&self.table.path, Access::Cached)?.bytes;
         Ok(match inspect(&mut bytes, self.file_checksum(), None) {
             Inspection::Sound(checksums) => self.checksums.get_or_init(|| checksums),
             Inspection::Damaged(remnant) => {

@@ -22,7 +22,7 @@ use lsm_tree::{AbstractTree as _, SeqNo, Table};
 
 use super::{
     Direction, Entry, KvError, Space, Span, TailName, Write,
-    errors::damaged,
+    errors::disk_damage,
     generation::{Generation, prefixed},
     memtable::sample,
     merged_scan::MergedScan,
@@ -279,7 +279,7 @@ impl Tables {
             folder.read(&stored.head, &pointer)
         } else {
             let evidence = "expected it in the list of value files, since a table points to it";
-            Err(damaged(&folder.file_path(pointer.file), evidence))
+            Err(disk_damage(&folder.file_path(pointer.file), evidence))
         }
     }
 

@@ -5,12 +5,21 @@ use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path};
 
 use super::{
     KvError,
-    errors::{failed, is_unreadable},
+    errors::{io_failure, is_unreadable},
 };
 use crate::wal::{directory::request_direct, format::BLOCK_BYTES};
 
 /// The bytes of one read.
 pub const PIECE_BYTES: u64 = 1 << 20;
+
+/// The way in which a file is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// Through the page cache.
+    Cached,
+    /// Past the page cache, if the file system allows that.
+    Direct,
+}
 
 /// What was read of a file.
 pub struct Content {
@@ -32,13 +41,13 @@ struct Buffered {
 /// # Errors
 /// When the process has too many open files.
 pub fn read_from_disk(path: &Path) -> Result<Vec<u8>, KvError> {
-    Ok(read_whole(path, true).map_err(failed("reading", path))?.bytes)
+    Ok(read_whole(path, Access::Direct).map_err(io_failure("reading", path))?.bytes)
 }
 
 /// Like [`read_from_disk`], but into a `buffer` that serves many files. New memory costs more CPU
 /// time than the read itself. Also returns whether the system has given an error.
 pub fn read_from_disk_into<'b>(path: &Path, buffer: &'b mut Vec<u8>) -> (&'b [u8], bool) {
-    match path.metadata().and_then(|found| read_into(buffer, path, 0..found.len(), true)) {
+    match path.metadata().and_then(|found| read_into(buffer, path, 0..found.len(), Access::Direct)) {
         Ok(read) => (&buffer[read.place], read.error.is_some()),
         Err(_) => (&[], true),
     }
@@ -46,27 +55,27 @@ pub fn read_from_disk_into<'b>(path: &Path, buffer: &'b mut Vec<u8>) -> (&'b [u8
 
 /// The error that the system gives for some part of a file that exists, past the page cache.
 pub fn read_error_of(path: &Path) -> Option<io::Error> {
-    read_whole(path, true).ok()?.error.filter(|error| error.kind() != io::ErrorKind::NotFound)
+    read_whole(path, Access::Direct).ok()?.error.filter(|error| error.kind() != io::ErrorKind::NotFound)
 }
 
 /// Reads a file. It fails only if the process has too many open files.
-pub fn read_whole(path: &Path, is_direct: bool) -> io::Result<Content> {
+pub fn read_whole(path: &Path, access: Access) -> io::Result<Content> {
     match path.metadata() {
-        Ok(found) => read(path, 0..found.len(), is_direct),
+        Ok(found) => read(path, 0..found.len(), access),
         Err(error) => Ok(Content { bytes: Vec::new(), error: Some(error) }),
     }
 }
 
 /// As [`read_whole`], for a part of a file.
-pub fn read(path: &Path, part: Range<u64>, is_direct: bool) -> io::Result<Content> {
+pub fn read(path: &Path, part: Range<u64>, access: Access) -> io::Result<Content> {
     let mut bytes = Vec::new();
-    let Buffered { place, error } = read_into(&mut bytes, path, part, is_direct)?;
+    let Buffered { place, error } = read_into(&mut bytes, path, part, access)?;
     bytes.truncate(place.end);
     bytes.drain(..place.start);
     Ok(Content { bytes, error })
 }
 
-fn read_into(buffer: &mut Vec<u8>, path: &Path, part: Range<u64>, is_direct: bool) -> io::Result<Buffered> {
+fn read_into(buffer: &mut Vec<u8>, path: &Path, part: Range<u64>, access: Access) -> io::Result<Buffered> {
     // A direct read needs whole blocks, in memory with the same alignment.
     let skipped = part.start as usize % BLOCK_BYTES;
     let length = (part.end - part.start) as usize;
@@ -78,6 +87,7 @@ fn read_into(buffer: &mut Vec<u8>, path: &Path, part: Range<u64>, is_direct: boo
 
     let aligned_start = buffer.as_ptr().align_offset(BLOCK_BYTES);
     let mut options = File::options();
+    let is_direct = access == Access::Direct;
     if is_direct {
         request_direct(&mut options);
     }
@@ -94,7 +104,7 @@ fn read_into(buffer: &mut Vec<u8>, path: &Path, part: Range<u64>, is_direct: boo
 
     // Some file systems have no direct reads.
     if is_direct && error.as_ref().is_some_and(|error| error.kind() == io::ErrorKind::InvalidInput) {
-        return read_into(buffer, path, part, false);
+        return read_into(buffer, path, part, Access::Cached);
     }
     let start = aligned_start + skipped;
     Ok(Buffered { place: start..start + length, error })
@@ -155,7 +165,7 @@ mod tests {
         let mut buffer = Vec::new();
         for (path, kept) in [(&short, 5_000), (&folder.path().join("missing"), 0)] {
             assert_eq!(read_from_disk_into(&long, &mut buffer), (&[7; 20_000][..], false));
-            let read = read_into(&mut buffer, path, 0..20_000, true).unwrap();
+            let read = read_into(&mut buffer, path, 0..20_000, Access::Direct).unwrap();
             assert_eq!(read.error.is_some(), kept == 0);
             assert_eq!(buffer[read.place], [vec![1; kept], vec![0; 20_000 - kept]].concat());
         }

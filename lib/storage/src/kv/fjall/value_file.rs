@@ -20,7 +20,7 @@ use super::{
     KvError,
     current_file::{generation_path, sync_directory},
     early_writeback::{PIECE_BYTES, begin_writing_range},
-    errors::{damage, failed, is_unreadable},
+    errors::{file_damage, io_failure, is_unreadable},
     format::Format,
     limits::{Limits, VALUE_FILES_MAX},
     original_marks::marked,
@@ -143,7 +143,7 @@ impl Folder {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => "is cut off".to_owned(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => format!("{MISSING} with its file"),
             Err(error) if is_unreadable(&error) => format!("{UNREADABLE}: {error}"),
-            Err(error) => return Err(failed("reading", &self.file_path(number))(error)),
+            Err(error) => return Err(io_failure("reading", &self.file_path(number))(error)),
         };
         // The next read opens the file anew: it may be put back, or its handle may be stale.
         self.close(number);
@@ -185,7 +185,7 @@ impl Folder {
     }
 
     fn damage(&self, number: u64, extent: &Extent, evidence: &str) -> KvError {
-        damage(&self.file_path(number), format!("the value at offset {} {evidence}", extent.offset))
+        file_damage(&self.file_path(number), format!("the value at offset {} {evidence}", extent.offset))
     }
 }
 
@@ -255,7 +255,7 @@ impl<'f> Writer<'f> {
             self.write_piece()?;
         }
         let Some(file) = &self.file else { return Ok(()) };
-        file.sync_all().map_err(failed("syncing", &self.folder.file_path(self.number)))?;
+        file.sync_all().map_err(io_failure("syncing", &self.folder.file_path(self.number)))?;
         sync_directory(&self.folder.path)
     }
 
@@ -272,9 +272,9 @@ impl<'f> Writer<'f> {
         let path = self.folder.file_path(self.number);
         let file = match &mut self.file {
             Some(file) => file,
-            none => none.insert(File::create_new(&path).map_err(failed("creating", &path))?),
+            none => none.insert(File::create_new(&path).map_err(io_failure("creating", &path))?),
         };
-        file.write_all(&self.piece).map_err(failed("writing", &path))?;
+        file.write_all(&self.piece).map_err(io_failure("writing", &path))?;
         // This starts the writeback early. If it fails, the sync only takes longer.
         let _ = begin_writing_range(file, self.written, self.piece.len() as u64);
         self.written += self.piece.len() as u64;

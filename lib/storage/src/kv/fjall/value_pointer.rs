@@ -98,10 +98,8 @@ impl Stored {
         const POINTER_BYTES: usize = PREFIX_BYTES + FILE_BYTES + EXTENT_BYTES;
         match entry[..] {
             [TAG, ESCAPED, ..] => Ok(Self::whole(entry.slice(PREFIX_BYTES..))),
-            [TAG, SEPARATED, ..] if entry.len() >= POINTER_BYTES => Ok(Self::separated(entry, false)),
-            [TAG, WITH_BASE, ..] if entry.len() >= POINTER_BYTES + EXTENT_BYTES => {
-                Ok(Self::separated(entry, true))
-            }
+            [TAG, SEPARATED, ..] if entry.len() >= POINTER_BYTES => Ok(Self::separated(entry)),
+            [TAG, WITH_BASE, ..] if entry.len() >= POINTER_BYTES + EXTENT_BYTES => Ok(Self::separated(entry)),
             [TAG, ..] => {
                 let found = entry.slice(..entry.len().min(QUOTED_BYTES_MAX));
                 let cause = format!("expected a pointer to a value, found {found:?}");
@@ -112,7 +110,8 @@ impl Stored {
     }
 
     /// Decodes an entry that is long enough for its pointer.
-    fn separated(mut entry: Bytes, has_base: bool) -> Self {
+    fn separated(mut entry: Bytes) -> Self {
+        let has_base = matches!(entry[..], [TAG, WITH_BASE, ..]);
         entry.advance(PREFIX_BYTES);
         let file = entry.get_u64_le();
         let tail = Extent::take(&mut entry);

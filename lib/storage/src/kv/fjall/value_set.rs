@@ -25,7 +25,7 @@ use lsm_tree::SeqNo;
 use super::{
     KvError,
     current_file::sync_directory,
-    errors::{damaged, failed, unreadable},
+    errors::{disk_damage, io_failure, unreadable},
     format::Format,
     read_tails::ReadTails,
     removal::Proof,
@@ -83,7 +83,7 @@ impl ValueSet {
     /// file that is missing or too short costs only its values, when they are read.
     pub fn open(generation: &Path, encoded: Option<&[u8]>, format: &Arc<Format>) -> Result<Self, KvError> {
         let folder = Folder::new(generation.join(VALUES), format);
-        let unknown = || damaged(generation, "expected a list of value files, found other bytes");
+        let unknown = || disk_damage(generation, "expected a list of value files, found other bytes");
         let mut ledger = match encoded {
             Some(encoded) => Ledger::decode(encoded).ok_or_else(unknown)?,
             None => Ledger::default(),
@@ -129,7 +129,7 @@ impl ValueSet {
     pub fn next_number(&self) -> Result<u64, KvError> {
         if !self.ledger().has_folder {
             let path = self.folder.path();
-            fs::create_dir_all(path).map_err(failed("creating", path))?;
+            fs::create_dir_all(path).map_err(io_failure("creating", path))?;
             if let Some(generation) = path.parent() {
                 sync_directory(generation)?;
             }
@@ -160,7 +160,7 @@ impl ValueSet {
             // A file that cannot be removed is forgotten, so that it does not hold up the others.
             // The next opening tries again.
             self.ledger().obsolete.remove(number);
-            removed.map_err(failed("removing", &self.folder.file_path(*number)))?;
+            removed.map_err(io_failure("removing", &self.folder.file_path(*number)))?;
         }
         Ok(numbers.len())
     }
