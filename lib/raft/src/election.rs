@@ -71,6 +71,15 @@ impl HardState {
 /// For each voter that has answered, whether it granted its vote. It includes the candidate's own.
 pub(super) type Votes = BTreeMap<NodeId, bool>;
 
+/// Who wants an election.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Initiative {
+    /// The candidate itself.
+    Own,
+    /// The leader, which transfers its leadership to the candidate.
+    Leader,
+}
+
 /// This node's last contact with a leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LeaderContact {
@@ -251,7 +260,7 @@ impl Raft {
     fn count_votes(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let (State::PreCandidate(votes) | State::Candidate(votes)) = &self.state else { return };
         match (self.voters().tally(|node| votes.get(&node).copied()), self.role()) {
-            (Tally::Won, Role::PreCandidate) => self.become_candidate(cx, false, fx),
+            (Tally::Won, Role::PreCandidate) => self.become_candidate(cx, Initiative::Own, fx),
             (Tally::Won, _) => self.become_leader(cx, fx),
             // After a lost election, the next attempt begins when the timer fires.
             (Tally::Lost | Tally::Open, _) => self.notice_split_vote(cx, fx),
@@ -263,7 +272,7 @@ impl Raft {
         if self.config.pre_vote {
             self.become_pre_candidate(cx, fx)
         } else {
-            self.become_candidate(cx, false, fx)
+            self.become_candidate(cx, Initiative::Own, fx)
         }
     }
 
@@ -274,7 +283,8 @@ impl Raft {
         self.set_due(None);
         self.emit_role(fx);
         // A failure detector arms the timer if it has a say. Otherwise the fixed times apply.
-        if !self.arm_next_pre_vote(cx, fx) {
+        let is_armed_by_detector = self.arm_next_pre_vote(cx, fx);
+        if !is_armed_by_detector {
             match self.config.suspicion {
                 // Others may notice the broken connection a little later, so ask again soon.
                 Some(most) if self.contact.suspected => self.arm_election_timer(most..=most * 2, fx),
@@ -292,8 +302,8 @@ impl Raft {
         self.send(voter, Message::Vote { term, last: self.log.last(), pre: true, transfer: false }, fx);
     }
 
-    /// Enters the next term and requests votes. `transfer`: the leader requested this election.
-    pub(super) fn become_candidate(&mut self, cx: &Context<'_>, transfer: bool, fx: &mut Fx) {
+    /// Enters the next term and requests votes.
+    pub(super) fn become_candidate(&mut self, cx: &Context<'_>, initiative: Initiative, fx: &mut Fx) {
         assert!(
             !self.is_leader(),
             "expected a candidate that does not lead, found the leader of {}",
@@ -310,6 +320,7 @@ impl Raft {
         fx.note("raft.election", 1);
         self.emit_role(fx);
         self.arm_randomized_election(fx);
+        let transfer = initiative == Initiative::Leader;
         let message = Message::Vote { term: self.term, last: self.log.last(), pre: false, transfer };
         self.write_hard_state(fx);
         self.send_to_voters(&message, fx);
@@ -447,10 +458,11 @@ impl Raft {
     /// the rest of `election_least`. At a voter, a failure detector may choose the time instead.
     pub(super) fn arm_election(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         self.set_due(None);
-        if self.may_be_voter() && self.arm_suspicion(cx, fx) {
-            return;
-        }
-        if self.may_be_voter() || self.is_led_learner() {
+        if self.may_be_voter()
+            && let Some(wait) = self.time_to_campaign(cx)
+        {
+            self.arm_suspicion(cx, wait, fx);
+        } else if self.may_be_voter() || self.is_led_learner() {
             let rest = self.election_timeout().start().saturating_sub(self.silent_for(cx.now));
             self.arm_election_timer(rest..=rest, fx);
         } else if self.seeks_leader() {
@@ -466,8 +478,12 @@ impl Raft {
     }
 
     pub(super) fn on_election_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        // `continue_long_wait` arms the timer again if only a part of a long wait has passed.
-        if self.is_leader() || self.quiescent || self.continue_long_wait(fx) {
+        if self.is_leader() || self.quiescent {
+            return;
+        }
+        // This arms the timer again if only a part of a long wait has passed.
+        let is_still_waiting = self.continue_long_wait(fx);
+        if is_still_waiting {
             return;
         }
         // How long this node itself has stood still. It is measured only with a failure detector.
@@ -483,7 +499,8 @@ impl Raft {
             self.seek_leader(fx);
             return;
         }
-        if self.on_adaptive_timer(cx, late, fx) {
+        let is_handled_by_detector = self.on_adaptive_timer(cx, late, fx);
+        if is_handled_by_detector {
             return;
         }
         if matches!(self.state, State::Follower) && !self.contact.suspected {

@@ -9,7 +9,7 @@
 //! sends none at all (`quiescence.rs`).
 //!
 //! With a failure detector (`Raft::adaptive`), the leader also notes when its heartbeat timer is
-//! due (`arm_watched`, `set_due`). If that timer is `overdue`, this node itself has stood still, so
+//! due (`arm_with_due_time`). If that timer is `overdue`, this node itself has stood still, so
 //! check-quorum does not count the silence of the followers against them.
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -121,7 +121,7 @@ impl Raft {
         fx.disarm(Timer::Heartbeat);
         fx.disarm(Timer::CheckQuorum);
         for (peer, progress) in &deposed.progress {
-            if progress.watched {
+            if progress.is_retry_armed() {
                 fx.disarm(Timer::Retry(*peer));
             }
             if matches!(progress.mode, Mode::Snapshot(_)) {
@@ -178,7 +178,7 @@ impl Raft {
             Some(slower) if at_rest => slower,
             _ => self.config.heartbeat,
         };
-        self.arm_watched(cx, Timer::Heartbeat, heartbeat, fx);
+        self.arm_with_due_time(cx, Timer::Heartbeat, heartbeat, fx);
         self.set_at_rest(heartbeat > self.config.heartbeat);
         let period = self.config.election_least;
         if self.config.check_quorum && late > period / 2 {
@@ -219,7 +219,7 @@ impl Raft {
         for (peer, progress) in leader.progress.iter_mut().filter(|(peer, _)| is_asked(**peer)) {
             // Beyond `matched`, the follower's entries may differ from the committed ones.
             let commit = commit.min(progress.matched);
-            progress.commit_told = progress.commit_told.max(commit);
+            progress.note_commit_sent(commit);
             heartbeats.push((*peer, Message::Heartbeat { term, commit, round, quiesce }));
         }
         for (peer, message) in heartbeats {
@@ -244,8 +244,7 @@ impl Raft {
     /// is armed, that timer does so instead.
     pub(super) fn resume_appends(&mut self, cx: &Context<'_>, follower: NodeId, fx: &mut Fx) {
         let Some(progress) = self.progress_mut(follower) else { return };
-        let is_retry_armed = progress.watched;
-        if is_retry_armed {
+        if progress.is_retry_armed() {
             return;
         }
         if progress.is_idle() {

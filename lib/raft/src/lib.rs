@@ -205,6 +205,7 @@ use leader::Leader;
 use quorum::Voters;
 use read::ForwardedReads;
 use recovery::Recovery;
+use replication::ReplyForm;
 use snapshot::SnapshotInstall;
 use timing::Adaptive;
 use transfer::LeadershipTransfer;
@@ -516,11 +517,11 @@ impl Raft {
 
     fn command(&mut self, cx: &Context<'_>, id: RequestId, command: Command, fx: &mut Fx) {
         match command {
-            Command::Propose(bytes) => self.propose(cx, id, None, Vec::from([bytes]), false, fx),
+            Command::Propose(bytes) => self.propose(cx, id, None, Vec::from([bytes]), ReplyForm::Single, fx),
             Command::ProposeInTerm(term, bytes) => {
-                self.propose(cx, id, Some(term), Vec::from([bytes]), false, fx);
+                self.propose(cx, id, Some(term), Vec::from([bytes]), ReplyForm::Single, fx);
             }
-            Command::ProposeBatch(batch) => self.propose(cx, id, None, batch, true, fx),
+            Command::ProposeBatch(batch) => self.propose(cx, id, None, batch, ReplyForm::Batch, fx),
             Command::ReadIndex => self.read(cx, id, fx),
             Command::Wake => {
                 self.wake(cx, fx);

@@ -129,7 +129,7 @@ impl Progress {
     /// Records that an append up to `last` was sent.
     pub fn sent(&mut self, last: Index, bytes: usize, now: Mono) {
         if self.is_idle() {
-            self.moved = now;
+            self.restart_retry_wait(now);
         }
         match &mut self.mode {
             Mode::Probe { waiting } => *waiting = true,
@@ -142,12 +142,35 @@ impl Progress {
         }
     }
 
+    /// Records that the follower was sent this commit index.
+    pub(super) fn note_commit_sent(&mut self, commit: Index) {
+        self.commit_told = self.commit_told.max(commit);
+    }
+
+    /// Begins the wait for the next retry anew.
+    pub(super) fn restart_retry_wait(&mut self, now: Mono) {
+        self.moved = now;
+    }
+
+    /// When the wait for the next retry has begun.
+    pub(super) fn retry_wait_began(&self) -> Mono {
+        self.moved
+    }
+
+    pub(super) fn is_retry_armed(&self) -> bool {
+        self.watched
+    }
+
+    pub(super) fn set_retry_armed(&mut self, is_armed: bool) {
+        self.watched = is_armed;
+    }
+
     /// Records that the follower has all entries up to `index`. Returns whether this is new.
     pub fn acknowledged(&mut self, index: Index, now: Mono) -> bool {
         let news = index > self.matched;
         self.matched = self.matched.max(index);
         self.next = self.next.max(self.matched.next());
-        self.moved = now;
+        self.restart_retry_wait(now);
         match &mut self.mode {
             Mode::Replicate(window) => window.release(index),
             Mode::Probe { .. } => self.mode = Mode::Replicate(Window::default()),

@@ -224,6 +224,7 @@ impl Raft {
             if matches!(progress.mode, Mode::Snapshot(_)) {
                 fx.work(Job::Release { peer: follower });
             }
+            // The time of its last answer stays, and so does the state of its retry timer.
             let Progress { heard, watched, .. } = *progress;
             *progress = Progress { heard, watched, ..Progress::new(barrier, cx.now) };
         }

@@ -20,9 +20,8 @@
 //! node is *adaptive* if it has a `Timing`.
 //!
 //! The leader retries when a follower has made no progress for a time, its *patience* with that
-//! follower (`Progress::moved` has the beginning of the wait). It does not retry a *silent*
-//! follower, which has not answered at all within the patience or the longest election timeout,
-//! whichever is longer.
+//! follower. It does not retry a *silent* follower, which has not answered at all within the
+//! patience or the longest election timeout, whichever is longer.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -53,16 +52,24 @@ struct LastInFlight {
     has_room: bool,
 }
 
+/// The reply to an accepted proposal.
+#[derive(Clone, Copy)]
+pub(super) enum ReplyForm {
+    /// [`Reply::Proposed`].
+    Single,
+    /// [`Reply::ProposedBatch`].
+    Batch,
+}
+
 impl Raft {
     /// Appends commands from a client. If `only_in` is given, they are accepted only in that term.
-    /// `batch` says whether the reply is [`Reply::ProposedBatch`].
     pub(super) fn propose(
         &mut self,
         cx: &Context<'_>,
         id: RequestId,
         only_in: Option<Term>,
         commands: Vec<Bytes>,
-        batch: bool,
+        form: ReplyForm,
         fx: &mut Fx,
     ) {
         if let Err(refusal) = self.may_propose(cx, only_in, &commands, fx) {
@@ -72,10 +79,9 @@ impl Raft {
         let payloads: Vec<Payload> = commands.into_iter().map(Payload::Command).collect();
         let (first, last) = self.append(payloads, fx);
         let term = self.term;
-        let reply = if batch {
-            Reply::ProposedBatch { term, first, last }
-        } else {
-            Reply::Proposed { term, index: first }
+        let reply = match form {
+            ReplyForm::Single => Reply::Proposed { term, index: first },
+            ReplyForm::Batch => Reply::ProposedBatch { term, first, last },
         };
         fx.reply(id, reply);
         self.wake(cx, fx);
@@ -247,17 +253,16 @@ impl Raft {
             leader.probes.insert(peer, last);
         }
         progress.sent(last, bytes, now);
-        progress.commit_told = progress.commit_told.max(self.commit.min(last));
+        progress.note_commit_sent(self.commit.min(last));
     }
 
-    /// Arms the retry timer for the messages in flight to a follower. `Progress::watched` says that
-    /// it is armed already.
+    /// Arms the retry timer for the messages in flight to a follower, unless it is armed already.
     pub(super) fn arm_retry(&mut self, peer: NodeId, fx: &mut Fx) {
         let retry = self.config.retry;
         if let Some(progress) = self.progress_mut(peer)
-            && !progress.watched
+            && !progress.is_retry_armed()
         {
-            progress.watched = true;
+            progress.set_retry_armed(true);
             fx.arm(Timer::Retry(peer), retry..=retry);
         }
     }
@@ -297,8 +302,8 @@ impl Raft {
     /// Records an answer to something in flight.
     pub(super) fn on_progress(&mut self, cx: &Context<'_>, peer: NodeId) {
         let Some(progress) = self.progress_mut(peer) else { return };
-        let took = cx.now.since(progress.moved);
-        progress.moved = cx.now;
+        let took = cx.now.since(progress.retry_wait_began());
+        progress.restart_retry_wait(cx.now);
         self.hear(peer, cx.now);
         self.lower_patience_if_quick(peer, took);
     }
@@ -311,7 +316,7 @@ impl Raft {
         let is_adaptive = self.adaptive.is_some();
         let Some(heard) = self.last_heard(peer) else { return };
         let Some(progress) = self.progress_mut(peer) else { return };
-        progress.watched = false;
+        progress.set_retry_armed(false);
         if progress.is_idle() {
             return;
         }
@@ -321,9 +326,9 @@ impl Raft {
             patience = patience.saturating_add(cx.credit.transit(peer).saturating_mul(2));
         }
 
-        let stalled = cx.now.since(progress.moved);
+        let stalled = cx.now.since(progress.retry_wait_began());
         if stalled < patience {
-            progress.watched = true;
+            progress.set_retry_armed(true);
             let rest = patience - stalled;
             fx.arm(Timer::Retry(peer), rest..=rest);
         } else if cx.now.since(heard) < silence_max.max(patience) {
@@ -362,7 +367,7 @@ impl Raft {
             if let Some(last) = last {
                 progress.sent(last, bytes, cx.now);
             }
-            progress.moved = cx.now;
+            progress.restart_retry_wait(cx.now);
         }
         self.arm_retry(peer, fx);
         last.is_some()
@@ -387,7 +392,7 @@ impl Raft {
     pub(super) fn resend(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) {
         let first = self.log.first();
         let Some(progress) = self.progress_mut(peer) else { return };
-        progress.moved = cx.now;
+        progress.restart_retry_wait(cx.now);
         if matches!(progress.mode, Mode::Snapshot(_)) {
             self.read_chunk(peer, fx);
             return;
@@ -540,8 +545,9 @@ impl Raft {
         let Raft { term, commit, .. } = *self;
         let Some(progress) = self.progress_mut(peer) else { return };
         let commit = commit.min(progress.matched);
-        if progress.is_idle() && !progress.down && commit > progress.commit_told {
-            progress.commit_told = commit;
+        let is_unsent = commit > progress.commit_told;
+        if progress.is_idle() && !progress.down && is_unsent {
+            progress.note_commit_sent(commit);
             self.send(peer, Message::Committed { term, commit }, fx);
         }
     }

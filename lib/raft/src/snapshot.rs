@@ -58,7 +58,7 @@ impl Raft {
         let Some(progress) = self.progress_mut(peer) else { return };
         fx.note("raft.snapshot_sent", 1);
         progress.mode = Mode::Snapshot(Transfer::default());
-        progress.moved = cx.now;
+        progress.restart_retry_wait(cx.now);
         self.read_chunk(peer, fx);
     }
 

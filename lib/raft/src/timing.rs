@@ -226,7 +226,7 @@ impl Raft {
     }
 
     /// The time until this follower stands for election. `None` if the detector has no say.
-    fn time_to_campaign(&self, cx: &Context<'_>) -> Option<Duration> {
+    pub(super) fn time_to_campaign(&self, cx: &Context<'_>) -> Option<Duration> {
         let adaptive = self.detection()?;
         let suspects_at = self.suspects_at(cx)?;
         // Without a pause between pre-votes, a leader that is heard but cannot hear would cause one
@@ -235,21 +235,19 @@ impl Raft {
         Some((suspects_at + adaptive.timing.reluctance).max(repeats_at).since(cx.now))
     }
 
-    /// Arms the timer of a follower with a leader. Returns false if the detector has no say.
-    pub(super) fn arm_suspicion(&mut self, cx: &Context<'_>, fx: &mut Fx) -> bool {
-        let Some(mut wait) = self.time_to_campaign(cx) else { return false };
+    /// Arms the timer of a follower with a leader. `wait` is its `time_to_campaign`.
+    pub(super) fn arm_suspicion(&mut self, cx: &Context<'_>, mut wait: Duration, fx: &mut Fx) {
         let is_trusted = self.suspects_at(cx).is_some_and(|at| at > cx.now);
         if is_trusted && self.detection().is_some_and(|adaptive| adaptive.link_lost.is_some()) {
             // No input reports that the leader's own connection has closed, so the timer polls for
             // that.
             wait = wait.min(self.grace());
         }
-        self.arm_watched(cx, Timer::Election, wait, fx);
-        true
+        self.arm_with_due_time(cx, Timer::Election, wait, fx);
     }
 
-    /// Arms a timer whose lateness shows that this node has stood still.
-    pub(super) fn arm_watched(&mut self, cx: &Context<'_>, timer: Timer, wait: Duration, fx: &mut Fx) {
+    /// Arms a timer and notes when it is due. Its lateness shows that this node has stood still.
+    pub(super) fn arm_with_due_time(&mut self, cx: &Context<'_>, timer: Timer, wait: Duration, fx: &mut Fx) {
         self.set_due(Some(cx.now + wait));
         self.long_wait = None;
         fx.arm(timer, wait..=wait);
@@ -265,7 +263,7 @@ impl Raft {
         let Config { heartbeat, heartbeat_at_rest, .. } = self.config;
         if !wait.is_zero() {
             // It is too early to stand, for example because the leader was heard meanwhile.
-            self.arm_suspicion(cx, fx);
+            self.arm_suspicion(cx, wait, fx);
         } else if let Some(adaptive) = &mut self.adaptive
             && late > heartbeat
             && !adaptive.is_excused
@@ -273,7 +271,7 @@ impl Raft {
             // This node has stood still. The leader's messages may wait in a socket, or its host
             // has stood still too. So the leader gets the time of one more heartbeat.
             adaptive.is_excused = true;
-            self.arm_watched(cx, Timer::Election, heartbeat_at_rest.unwrap_or(heartbeat), fx);
+            self.arm_with_due_time(cx, Timer::Election, heartbeat_at_rest.unwrap_or(heartbeat), fx);
         } else {
             fx.note("raft.suspected", 1);
             self.suspect_leader();

@@ -14,6 +14,7 @@
 use synod_machine::{Context, NodeId, RequestId};
 
 use super::{Fx, Message, Mode, Raft, Refusal, Reply, State, Timer};
+use crate::election::Initiative;
 
 /// A transfer in progress. It is kept after this node has stepped down, since it succeeds when the
 /// successor leads.
@@ -82,7 +83,7 @@ impl Raft {
 
     pub(super) fn on_timeout_now(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         if self.is_promotable() {
-            self.become_candidate(cx, true, fx);
+            self.become_candidate(cx, Initiative::Leader, fx);
         }
     }
 

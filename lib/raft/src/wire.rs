@@ -134,7 +134,7 @@ pub fn encode_message(message: &Message, out: &mut impl BufMut) {
         Message::Heartbeat { commit, round, quiesce, .. } => {
             put_number(out, commit.0);
             put_number(out, *round);
-            out.put_u8(flags(*quiesce, false));
+            out.put_u8(u8::from(*quiesce));
         }
         Message::Alive { round: number, .. } | Message::ReadRequest { token: number, .. } => {
             put_number(out, *number);
@@ -237,7 +237,7 @@ pub fn encode_write(write: &Write, out: &mut impl BufMut) {
         Write::Vote { term, vote } => {
             out.put_u8(write_tag::VOTE);
             put_number(out, term.0);
-            out.put_u8(flags(vote.is_some(), false));
+            out.put_u8(u8::from(vote.is_some()));
             if let Some(node) = vote {
                 put_number(out, node.0);
             }
@@ -338,7 +338,7 @@ fn put_bytes(out: &mut impl BufMut, bytes: &Bytes) {
 }
 
 fn put_optional(out: &mut impl BufMut, bytes: Option<&Bytes>) {
-    out.put_u8(flags(bytes.is_some(), false));
+    out.put_u8(u8::from(bytes.is_some()));
     if let Some(bytes) = bytes {
         put_bytes(out, bytes);
     }
