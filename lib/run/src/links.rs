@@ -105,7 +105,8 @@ pub(crate) struct State {
     pub recent: BTreeSet<NodeId>,
     /// Whether `learned` has changed since it was last given to the disk.
     pub has_learned: bool,
-    pub doubts: BTreeMap<NodeId, Doubt>,
+    /// The peers whose learned address has been tried, and has not answered since.
+    pub doubted_addresses: BTreeMap<NodeId, Doubt>,
     /// The peer that was heard last.
     pub last_heard: Option<NodeId>,
 }
@@ -153,6 +154,11 @@ pub(crate) fn unmapped(mut source: SocketAddr) -> SocketAddr {
 /// The address at which the sender of a packet wants to be reached.
 fn advertised_or(envelope: Option<Envelope>, source: SocketAddr) -> SocketAddr {
     envelope.and_then(|envelope| envelope.advertised).unwrap_or(source)
+}
+
+/// The version of a packet's message, which is 0 without an envelope.
+fn version_of(envelope: Option<Envelope>) -> u32 {
+    envelope.map_or(0, |envelope| envelope.version)
 }
 
 impl Links {
@@ -208,7 +214,7 @@ impl Links {
                 state.learned.retain(|other, known| *other == peer || *known != address);
             }
         }
-        state.doubts.remove(&peer);
+        state.doubted_addresses.remove(&peer);
         state.recent.insert(peer);
         state.last_heard = Some(peer);
         state.heard_at = Some(Instant::now());
@@ -219,7 +225,7 @@ impl Links {
         let state = &mut *self.state();
         let recent = std::mem::take(&mut state.recent);
         state.learned.retain(|peer, _| recent.contains(peer));
-        state.doubts.retain(|peer, _| recent.contains(peer));
+        state.doubted_addresses.retain(|peer, _| recent.contains(peer));
         state.versions.retain(|peer, _| recent.contains(peer));
         state.reads_envelopes.retain(|peer, _| recent.contains(peer));
     }
@@ -227,7 +233,7 @@ impl Links {
     /// Learns an address by hearsay. It may be old, so it replaces only one that does not answer.
     fn hear_of(&self, node: NodeId, address: SocketAddr) {
         let mut state = self.state();
-        let is_doubted = state.doubts.get(&node).is_some_and(|doubt| doubt.was_asked);
+        let is_doubted = state.doubted_addresses.get(&node).is_some_and(|doubt| doubt.was_asked);
         if is_doubted || !state.learned.contains_key(&node) {
             let before = state.learned.insert(node, address);
             if before != Some(address) {
@@ -253,14 +259,18 @@ impl Links {
         gate.admits(peer, stamp)
     }
 
-    /// Notes the version of a message, and returns whether the machine can read it.
-    pub(crate) fn reads(&self, peer: NodeId, envelope: Option<Envelope>) -> bool {
-        let version = envelope.map_or(0, |envelope| envelope.version);
+    /// Notes the version of a peer's messages, and warns if the machine cannot read them.
+    pub(crate) fn note_version(&self, peer: NodeId, envelope: Option<Envelope>) {
+        let version = version_of(envelope);
         self.state().versions.insert(peer, version);
-        if version < self.style.oldest_version {
+        if !self.can_read(envelope) {
             self.monitor.warn("messages of an old version", Warning::OldVersion(peer, version));
         }
-        version >= self.style.oldest_version
+    }
+
+    /// Whether the machine can read a message with this envelope.
+    pub(crate) fn can_read(&self, envelope: Option<Envelope>) -> bool {
+        version_of(envelope) >= self.style.oldest_version
     }
 
     /// Makes the guards of this node and a peer greet each other, if they have not done so.
@@ -293,8 +303,10 @@ impl Links {
         if state.configured.contains_key(&peer) {
             return;
         }
-        let doubt =
-            state.doubts.entry(peer).or_insert_with(|| Doubt { since: Instant::now(), was_asked: false });
+        let doubt = state
+            .doubted_addresses
+            .entry(peer)
+            .or_insert_with(|| Doubt { since: Instant::now(), was_asked: false });
         if doubt.since.elapsed() >= DOUBT_AFTER {
             *doubt = Doubt { since: Instant::now(), was_asked: true };
             // Hearsay may have replaced the right address of a seed that was not up yet.
@@ -464,7 +476,8 @@ impl Links {
             // The peer may have gone back to the first release. The next stream will show that.
             self.state().reads_envelopes.remove(&from);
         }
-        if self.reads(from, envelope) {
+        self.note_version(from, envelope);
+        if self.can_read(envelope) {
             let message = Some(payload.to_vec());
             let room = self.reserve(payload).await;
             self.deliver(Arrival { from, message, room });

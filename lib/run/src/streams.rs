@@ -32,7 +32,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::encoding::{VALUE_BYTES_MAX, decode, encode};
 use crate::links::{Arrival, Links, Queue, unmapped};
 use crate::monitor::Warning;
-use crate::packet::{ENVELOPE_BYTES_MAX, Header, Life, Lives, OVERHEAD_BYTES_MAX, Packet};
+use crate::packet::{ENVELOPE_BYTES_MAX, Envelope, Header, Life, Lives, OVERHEAD_BYTES_MAX, Packet};
 
 const CONNECTIONS_MAX: usize = 1024;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,8 +66,11 @@ fn put_frame(out: &mut Vec<u8>, packet: &[u8]) {
     out.extend_from_slice(packet);
 }
 
-fn frame(links: &Links, to: NodeId, is_enveloped: bool, header: Header, payload: &[u8]) -> Vec<u8> {
-    let envelope = is_enveloped.then(|| links.envelope(Some(to)));
+fn enveloped_frame(links: &Links, to: NodeId, header: Header, payload: &[u8]) -> Vec<u8> {
+    frame(links, to, header, Some(links.envelope(Some(to))), payload)
+}
+
+fn frame(links: &Links, to: NodeId, header: Header, envelope: Option<Envelope>, payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     put_frame(&mut out, &links.cipher.seal(to, header, envelope, payload));
     out
@@ -107,7 +110,7 @@ async fn greet(
         && theirs == WITH_GUARD
     {
         let own = encode(&gate.greeting(peer), Vec::new());
-        stream.write_all(&frame(links, peer, true, Header::Greeting, &own)).await?;
+        stream.write_all(&enveloped_frame(links, peer, Header::Greeting, &own)).await?;
         let packet = timeout(HANDSHAKE_TIMEOUT, read_frame(links, stream, GREETING_BYTES_MAX)).await??;
         let is_greeting = matches!(packet.header, Header::Greeting) && packet.from == peer;
         if !is_greeting {
@@ -171,7 +174,8 @@ struct Caller {
 /// The frame that tells the caller which message is expected next.
 fn ack_frame(links: &Links, Caller { peer, lives }: Caller, payload: &[u8]) -> Vec<u8> {
     let next = *links.state().expected.entry((peer, lives.dialer)).or_default();
-    frame(links, peer, false, Header::Ack { lives, next }, payload)
+    let envelope = None;
+    frame(links, peer, Header::Ack { lives, next }, envelope, payload)
 }
 
 /// The acceptor's side of the handshake.
@@ -197,8 +201,7 @@ async fn answer_hello(
         // This packet has the envelope that `Hello` may lack.
         let here = timeout(ACCEPTOR_SILENCE_MAX, read_frame(links, stream, 0)).await??;
         links.heard(peer, source, here.envelope);
-        // This call only notes the version of the peer's messages.
-        links.reads(peer, here.envelope);
+        links.note_version(peer, here.envelope);
     } else {
         links.heard(peer, source, None);
     }
@@ -245,7 +248,8 @@ async fn receive_messages(
         unacknowledged += message.len() + OVERHEAD_BYTES_MAX;
 
         let room = links.reserve(&message).await;
-        let is_readable = links.reads(peer, envelope);
+        links.note_version(peer, envelope);
+        let is_readable = links.can_read(envelope);
         // An older connection may still carry the same messages, so only the expected number
         // counts.
         let mut state = links.state();
@@ -379,15 +383,16 @@ impl Dialer {
         stream.set_nodelay(true)?;
 
         let hello = Header::Hello { life: links.life, port: links.listen.port() };
-        stream.write_all(&frame(links, peer, links.style.discovers, hello, &opening(links))).await?;
+        let envelope = links.style.discovers.then(|| links.envelope(Some(peer)));
+        stream.write_all(&frame(links, peer, hello, envelope, &opening(links))).await?;
         let Ack { life, next, payload: theirs } =
             timeout(HANDSHAKE_TIMEOUT, self.read_ack(&mut stream)).await??;
         greet(links, peer, &theirs, &mut stream).await?;
         self.is_enveloped = !theirs.is_empty();
         if self.is_enveloped {
-            stream.write_all(&frame(links, peer, true, Header::Here, &[])).await?;
+            stream.write_all(&enveloped_frame(links, peer, Header::Here, &[])).await?;
         }
-        links.state().doubts.remove(&peer);
+        links.state().doubted_addresses.remove(&peer);
 
         let written = self.written.load(Relaxed);
         // The number of messages that leave the front of the queue.

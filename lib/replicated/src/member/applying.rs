@@ -11,7 +11,7 @@ use synod_machine::{Input, RequestId};
 use synod_protocols::consensus::raft::{self, Entry, Index, Payload, SnapshotMeta};
 use synod_protocols::consensus::replicated;
 
-use super::{Done, Fx, Job, Member, Saved};
+use super::{Done, Fx, Job, LoadedState, Member, Saved};
 use crate::{Error, StateMachine};
 
 /// The most jobs with entries that the replica has at a time.
@@ -224,7 +224,7 @@ impl<S: StateMachine> Member<S> {
         match done {
             Done::Loaded(Ok(saved)) => {
                 backlog.snapshot_bytes = saved.as_ref().map_or(0, |Saved(_, bytes)| *bytes);
-                self.loaded = Some(saved.map(|Saved(point, _)| point));
+                self.loaded = Some(LoadedState { snapshot: saved.map(|Saved(point, _)| point) });
                 fx.emit(Ok(()));
             }
             Done::Loaded(Err(reason)) => self.end(&reason, fx),

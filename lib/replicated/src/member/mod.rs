@@ -51,9 +51,8 @@ pub(crate) struct Member<S> {
     settings: Settings,
     /// The writes that Raft made before this start. They wait here until it is opened.
     saved: Vec<raft::Write>,
-    /// `None` until the replica has loaded the state. Then it has the snapshot that was loaded, if
-    /// there was one.
-    loaded: Option<Option<SnapshotMeta>>,
+    /// `None` until the replica has loaded the state.
+    loaded: Option<LoadedState>,
     /// `None` until this node has found or founded a group.
     charter: Option<Charter>,
     /// The last write of the charter. Introductions wait until it is durable.
@@ -82,6 +81,12 @@ pub(crate) struct Member<S> {
     changes: Changes,
     comparison: Comparison,
     state: PhantomData<fn(S)>,
+}
+
+/// The state with which the replica has begun.
+struct LoadedState {
+    /// The snapshot that it has loaded; `None` if there was none.
+    snapshot: Option<SnapshotMeta>,
 }
 
 type Fx<'a, S> = Effects<'a, Member<S>>;
@@ -209,7 +214,7 @@ impl<S: StateMachine> Member<S> {
         if self.raft.is_some() {
             return;
         }
-        let Some(snapshot) = &self.loaded else { return };
+        let Some(LoadedState { snapshot }) = &self.loaded else { return };
         let Some(charter) = &self.charter else { return };
         let configuration = Configuration::of(charter.founding.founders.clone());
         let applied = snapshot.clone().unwrap_or(SnapshotMeta { configuration, ..SnapshotMeta::default() });
@@ -360,8 +365,9 @@ impl<S: StateMachine> Member<S> {
     /// may, and finishes them up to the highest number without sending them.
     fn drain_session(&mut self) -> Vec<RequestId> {
         let mut requests = Vec::new();
+        let leads = true;
         while self.session.bytes() > 0 {
-            self.session.due(true);
+            self.session.due(leads);
             requests.extend(self.session.finish(self.session.id(), u64::MAX));
         }
         requests
