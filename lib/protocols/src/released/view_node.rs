@@ -191,7 +191,7 @@ impl Describe for Node {
     }
 
     fn set_option(config: &mut Config, name: &str, value: &str) -> Result<(), TextError> {
-        let mut setup = Setup::new(config.clone(), true);
+        let mut setup = Setup { config: config.clone(), replies_anywhere: true };
         <keyed::Node>::set_option(&mut setup, name, value).map(|()| *config = setup.config)
     }
 

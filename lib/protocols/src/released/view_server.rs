@@ -178,7 +178,8 @@ pub struct Server {
 impl Server {
     /// A server before its start.
     pub fn new(me: NodeId, config: Config) -> Self {
-        Server { keyed: KeyedServer::with(me, config, true), log: Arc::default() }
+        let replies_anywhere = true;
+        Server { keyed: KeyedServer::with(me, config, replies_anywhere), log: Arc::default() }
     }
 
     /// The log.

@@ -12,12 +12,9 @@ use alloc::vec::Vec;
 use synod_machine::{NodeId, RequestId};
 
 use super::{
-    Event, Fx, Message, Outcome, Presumption, Record, Refusal, Reply, Resource, Timer, TransactionId,
+    Event, FORCED, Fx, Message, Outcome, Presumption, Record, Refusal, Reply, Resource, Timer, TransactionId,
     TwoPhase, Vote,
 };
-
-/// The argument of `send` that makes a message wait for the transaction's newest record.
-const FORCED: bool = true;
 
 /// The phase of a transaction at its coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

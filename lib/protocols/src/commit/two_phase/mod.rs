@@ -155,6 +155,11 @@ pub use super::{
 
 pub use crate::config_error::ConfigError;
 
+/// The argument of `send` that makes a message wait for the transaction's newest record.
+const FORCED: bool = true;
+/// The argument of `send` that lets a message leave at once.
+const UNFORCED: bool = false;
+
 #[allow(deprecated)]
 pub use crate::released::{Ledger, Round};
 

@@ -1,15 +1,14 @@
 //! The participant: it votes, and after a Yes it waits for the decision, in doubt until it comes.
 //!
-//! A message is *forced* if it waits until the transaction's newest record is durable. That is the
-//! meaning of the `bool` that `send` takes.
+//! A message is *forced* if it waits until the transaction's newest record is durable.
 
 use alloc::collections::BTreeSet;
 
 use synod_machine::NodeId;
 
 use super::{
-    Event, Fx, Message, Outcome, Prepared, Presumption, Record, Resource, Timer, TransactionId, TwoPhase,
-    Vote,
+    Event, FORCED, Fx, Message, Outcome, Prepared, Presumption, Record, Resource, Timer, TransactionId,
+    TwoPhase, UNFORCED, Vote,
 };
 
 impl<R: Resource> TwoPhase<R> {
@@ -89,7 +88,7 @@ impl<R: Resource> TwoPhase<R> {
         // The decision may come from another participant, but only the coordinator waits for an
         // acknowledgement.
         if from == transaction.coordinator && self.config.presumption.acknowledges(outcome) {
-            self.send(from, Message::Ack { transaction }, true, fx);
+            self.send(from, Message::Ack { transaction }, FORCED, fx);
         }
     }
 
@@ -104,9 +103,9 @@ impl<R: Resource> TwoPhase<R> {
 
         fx.note("two_phase.in_doubt", 1);
         self.journal.emit(Event::InDoubt(transaction));
-        self.send(transaction.coordinator, Message::Inquire { transaction }, false, fx);
+        self.send(transaction.coordinator, Message::Inquire { transaction }, UNFORCED, fx);
         for peer in peers {
-            self.send(peer, Message::Inquire { transaction }, false, fx);
+            self.send(peer, Message::Inquire { transaction }, UNFORCED, fx);
         }
         fx.arm(Timer::InDoubt(transaction), self.config.retry..=self.config.retry);
     }
@@ -119,7 +118,7 @@ impl<R: Resource> TwoPhase<R> {
             self.resolve(transaction, Outcome::Abort, fx);
         }
         if let Some(outcome) = self.log_state.outcomes.get(&transaction).copied() {
-            self.send(from, Message::Decision { transaction, outcome }, true, fx);
+            self.send(from, Message::Decision { transaction, outcome }, FORCED, fx);
         }
     }
 }

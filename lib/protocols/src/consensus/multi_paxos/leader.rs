@@ -97,7 +97,8 @@ impl Leadership {
             self.recovered = self.next;
             return Some((Value::Noop, Vec::new()));
         }
-        if self.next < members.newest() {
+        let newest_set_begins = members.newest();
+        if self.next < newest_set_begins {
             // A change of members is chosen, and no-ops fill the slots until it applies.
             return Some((Value::Noop, Vec::new()));
         }
@@ -261,7 +262,7 @@ impl MultiPaxos {
     fn choose_accepted(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let chosen_before = self.log.chosen();
         let members = self.log.members();
-        let newest_set_before = members.newest();
+        let newest_set_began = members.newest();
         let Some(proposer) = &mut self.proposer else { return };
         let Some(leadership) = &mut proposer.leadership else { return };
 
@@ -292,7 +293,8 @@ impl MultiPaxos {
             self.step_down(fx);
             return;
         }
-        if self.log.members().newest() != newest_set_before {
+        let newest_set_begins = self.log.members().newest();
+        if newest_set_begins != newest_set_began {
             self.prepare_new_members(fx);
         }
         self.propose_waiting(cx, fx);
@@ -304,8 +306,9 @@ impl MultiPaxos {
     fn dismiss_members(&self, before: Slot, fx: &mut Fx) {
         let chosen = self.log.chosen();
         let members = self.log.members();
+        let newest_set_begins = members.newest();
         // Whether the chosen prefix has just reached the slot before the newest set's first one.
-        let has_just_changed = before.next() < members.newest() && members.newest() <= chosen.next();
+        let has_just_changed = before.next() < newest_set_begins && newest_set_begins <= chosen.next();
         if !has_just_changed {
             return;
         }

@@ -236,7 +236,10 @@ impl<V: Value> Paxos<V> {
             return;
         }
         match message {
-            Message::Chosen(value) => self.learn(value, false, fx),
+            Message::Chosen(value) => {
+                let is_own = false;
+                self.learn(value, is_own, fx);
+            }
             Message::Prepare { .. } | Message::Accept(_) | Message::Inquire
                 if self.learner.learned.is_some() =>
             {

@@ -28,10 +28,10 @@ impl Suspicions {
     pub fn confirmation(&self, node: NodeId, detector: &Detector) -> Result<(), String> {
         let wanted = detector.config().confirmations as usize;
         for failed in detector.in_state(State::Failed) {
-            let sources = self.0.get(&failed).map_or(0, BTreeSet::len);
-            if sources < wanted {
+            let suspecting = self.0.get(&failed).map_or(0, BTreeSet::len);
+            if suspecting < wanted {
                 return Err(format!(
-                    "{node} considers {failed} failed: expected {wanted} processes that suspect it, found {sources}"
+                    "{node} considers {failed} failed: expected {wanted} processes that suspect it, found {suspecting}"
                 ));
             }
         }

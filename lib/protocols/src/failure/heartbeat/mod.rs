@@ -226,7 +226,7 @@ impl Detector {
 
     /// Marks a suspect as failed if enough other processes suspect it too (rule 4).
     fn confirm(&mut self, fx: &mut Effects<'_, Self>) {
-        let is_confirmed = |node: &NodeId| self.sources(*node) >= self.config.confirmations;
+        let is_confirmed = |node: &NodeId| self.count_suspecting(*node) >= self.config.confirmations;
         let failed: Vec<NodeId> = self.in_state(State::Suspected).filter(is_confirmed).collect();
         for node in failed {
             if let Some(peer) = self.peers.get_mut(&node) {
@@ -239,7 +239,7 @@ impl Detector {
 
     /// The number of processes that suspect `node`: this one, and the trusted ones that report a
     /// suspicion. The reports of suspects do not count, because they may be out of date.
-    fn sources(&self, node: NodeId) -> u32 {
+    fn count_suspecting(&self, node: NodeId) -> u32 {
         let trusted = self.peers.values().filter(|peer| peer.state == State::Alive);
         1 + trusted.filter_map(|peer| peer.suspects.get(&node)).sum::<u32>()
     }

@@ -106,12 +106,17 @@ struct Peer {
 }
 
 impl Peer {
-    /// Forgets all gaps, and begins at `now`. `has_arrived` says whether a message from the peer
-    /// arrived then, so that the next one ends a gap.
-    fn begin(&mut self, now: Mono, config: &Config, has_arrived: bool) {
+    /// Forgets all gaps, and begins at `now`.
+    fn begin(&mut self, now: Mono, config: &Config) {
         self.gaps = Gaps::expecting(config.interval);
         self.last = now;
-        self.has_arrived = has_arrived;
+        self.has_arrived = false;
+    }
+
+    /// As `begin`, when a message from the peer has arrived at `now`. The next one ends a gap.
+    fn begin_with_arrival(&mut self, now: Mono, config: &Config) {
+        self.begin(now, config);
+        self.has_arrived = true;
     }
 }
 
@@ -164,7 +169,7 @@ impl Detector {
         let nodes: Vec<NodeId> = self.peers.keys().copied().collect();
         for node in nodes {
             if let Some(peer) = self.peers.get_mut(&node) {
-                peer.begin(now, &self.config, false);
+                peer.begin(now, &self.config);
             }
             self.look_ahead(node, now, fx);
         }
@@ -194,7 +199,7 @@ impl Detector {
             return;
         };
         match message {
-            Message::Start if !self.config.counts_downtime => peer.begin(now, &self.config, true),
+            Message::Start if !self.config.counts_downtime => peer.begin_with_arrival(now, &self.config),
             Message::Start | Message::Heartbeat => {
                 if peer.has_arrived {
                     peer.gaps.add(now - peer.last, self.config.window);

@@ -284,7 +284,7 @@ impl Swim {
         self.gossiping = false;
         let Some(gossip) = self.config.gossip else { return };
         for node in self.choose_members("swim gossip", gossip.fanout, &[], fx) {
-            let rumours = self.rumours_for(node, false);
+            let rumours = self.rumours_for(node);
             if !rumours.is_empty() {
                 fx.send(node, Message::Gossip { rumours });
             }

@@ -444,7 +444,7 @@ impl Swim {
             Message::Ping { probe, rumours } => {
                 self.on_rumours(rumours, cx, fx);
                 self.meet(from, fx);
-                let rumours = self.rumours_for(from, false);
+                let rumours = self.rumours_for(from);
                 fx.send(from, Message::Ack { probe, rumours });
             }
             Message::PingRequest { probe, target, patience, rumours } => {

@@ -66,7 +66,7 @@ impl Swim {
             self.probes += 1;
             let number = self.probes;
             self.probe = Some(Probe { number, target, since: cx.now, answered: false, silent: Vec::new() });
-            let rumours = self.rumours_for(target, self.config.lifeguard.buddy);
+            let rumours = self.rumours_for_probed(target);
             fx.send(target, Message::Ping { probe: number, rumours });
             let timeout = self.health.scale(self.config.timeout);
             fx.arm(Timer::Direct, timeout..=timeout);
@@ -105,7 +105,7 @@ impl Swim {
         // Helpers have the rest of the period.
         let patience = wants_nack.then(|| self.health.scale(period - timeout));
         for helper in &helpers {
-            let rumours = self.rumours_for(*helper, false);
+            let rumours = self.rumours_for(*helper);
             fx.send(*helper, Message::PingRequest { probe: number, target, patience, rumours });
         }
         if wants_nack && let Some(probe) = &mut self.probe {
@@ -125,7 +125,7 @@ impl Swim {
     ) {
         if target == self.me {
             // A member that is asked to ping itself answers at once.
-            let rumours = self.rumours_for(requester, false);
+            let rumours = self.rumours_for(requester);
             fx.send(requester, Message::Ack { probe, rumours });
             return;
         }
@@ -136,7 +136,7 @@ impl Swim {
 
         self.probes += 1;
         let number = self.probes;
-        let rumours = self.rumours_for(target, self.config.lifeguard.buddy);
+        let rumours = self.rumours_for_probed(target);
         fx.send(target, Message::Ping { probe: number, rumours });
 
         // No requester waits longer than a period at the worst local health.
@@ -170,7 +170,7 @@ impl Swim {
             fx.disarm(Timer::Direct);
         } else if let Some(relay) = self.relays.remove(&number) {
             fx.disarm(Timer::Nack(number));
-            let rumours = self.rumours_for(relay.requester, false);
+            let rumours = self.rumours_for(relay.requester);
             fx.send(relay.requester, Message::Ack { probe: relay.probe, rumours });
         }
     }
@@ -198,15 +198,25 @@ impl Swim {
     }
 
     /// The rumours for a message to `to`. If that member is considered to have failed or left, the
-    /// first one is this claim, so that it can refute it. With `buddy` (Lifeguard's Buddy System) a
-    /// suspect learns of its suspicion in the same way.
-    pub(super) fn rumours_for(&mut self, to: NodeId, buddy: bool) -> Vec<Rumour> {
+    /// first one is this claim, so that it can refute it.
+    pub(super) fn rumours_for(&mut self, to: NodeId) -> Vec<Rumour> {
+        let tells_suspect = false;
+        self.take_rumours(to, tells_suspect)
+    }
+
+    /// As `rumours_for`, for the target of a probe. With Lifeguard's Buddy System, a suspect learns
+    /// of its suspicion in the same way.
+    pub(super) fn rumours_for_probed(&mut self, target: NodeId) -> Vec<Rumour> {
+        self.take_rumours(target, self.config.lifeguard.buddy)
+    }
+
+    fn take_rumours(&mut self, to: NodeId, tells_suspect: bool) -> Vec<Rumour> {
         let mut rumours = Vec::new();
         if let Some(member) = self.table.get(to) {
             let claim = match member.state {
                 State::Failed => Some(Claim::Failed { by: self.me }),
                 State::Left => Some(Claim::Left),
-                State::Suspect if buddy => Some(Claim::Suspect { by: self.me }),
+                State::Suspect if tells_suspect => Some(Claim::Suspect { by: self.me }),
                 State::Alive | State::Suspect => None,
             };
             if let Some(claim) = claim {

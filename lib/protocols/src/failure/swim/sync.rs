@@ -16,6 +16,14 @@ const SYNC_BYTES_MAX: usize = 60_000;
 /// The most bytes of a member besides its metadata: three varints and the state.
 const MEMBER_BYTES_MAX: usize = 32;
 
+/// The place of a table in an exchange.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    /// The receiver is to send its own table back.
+    Request,
+    Answer,
+}
+
 impl Swim {
     /// Sends the table to a random member, and asks for that member's. It also sends it to a seed,
     /// until some member has answered, and to a failed member, which may be back or in the other
@@ -30,7 +38,7 @@ impl Swim {
         let partner = self.choose_member("swim sync", seed.as_slice(), fx);
         let lost = self.choose_failed(fx).filter(|lost| seed != Some(*lost));
         for to in seed.into_iter().chain(partner).chain(lost) {
-            self.send_table(to, true, fx);
+            self.send_table(to, Turn::Request, fx);
         }
 
         let period = self.config.period;
@@ -47,7 +55,7 @@ impl Swim {
     pub(super) fn meet(&mut self, node: NodeId, fx: &mut Fx) {
         if self.phase == Phase::Member && !self.has_met && self.table.get(node).is_none() {
             self.has_met = true;
-            self.send_table(node, true, fx);
+            self.send_table(node, Turn::Request, fx);
         }
     }
 
@@ -69,8 +77,8 @@ impl Swim {
         self.table.failed().nth(index)
     }
 
-    /// Sends the whole table, in as many parts as it needs. `reply` asks for the receiver's table.
-    fn send_table(&self, to: NodeId, reply: bool, fx: &mut Fx) {
+    /// Sends the whole table, in as many parts as it needs.
+    fn send_table(&self, to: NodeId, turn: Turn, fx: &mut Fx) {
         let mut piece = Vec::new();
         let mut bytes = 0;
         for member in self.table.members() {
@@ -85,7 +93,7 @@ impl Swim {
             piece.push(member.clone());
         }
         // Only the last part asks for an answer, so that the answer reflects all parts.
-        fx.send(to, Message::Sync { members: piece, reply });
+        fx.send(to, Message::Sync { members: piece, reply: turn == Turn::Request });
     }
 
     /// Processes a part of another member's table.
@@ -106,7 +114,7 @@ impl Swim {
             self.on_sync_member(from, member, cx, fx);
         }
         if reply {
-            self.send_table(from, false, fx);
+            self.send_table(from, Turn::Answer, fx);
         }
     }
 
@@ -191,7 +199,7 @@ mod tests {
         let member = |id| Member { metadata: metadata.clone().into(), ..Member::new(NodeId(id)) };
         let swim = Swim::new(NodeId(1), config, Table::new((1..=300).map(member).collect()), Vec::new());
         let mut buffer = Buffer::new(FirstChoice, Ticket(1));
-        swim.send_table(NodeId(2), false, &mut buffer.effects());
+        swim.send_table(NodeId(2), Turn::Answer, &mut buffer.effects());
         let mut sent = 0;
         for effect in buffer.effects {
             let Effect::Send { message: Message::Sync { members, .. }, .. } = effect else { continue };

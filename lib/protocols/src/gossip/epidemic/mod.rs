@@ -73,6 +73,15 @@ const LOG_SLACK_ENTRIES: u64 = 1_024;
 /// How often death certificates are checked within their active lifetime.
 const EXPIRY_CHECKS: u32 = 8;
 
+/// What a contact has done for a rumor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Contact {
+    /// The rumor was new to the partner.
+    Useful,
+    /// The partner knew it, or gives no feedback.
+    Useless,
+}
+
 /// One site.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Epidemic<K: Ord, V> {
@@ -251,19 +260,19 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         self.when_durable(fx, |fx| fx.send(to, Message::Rumors { entries, feedback: policy.feedback }));
         // No answer will come, so the contact counts at once.
         if !policy.feedback {
-            self.record_contact(policy, &versions, false, fx);
+            self.record_contact(policy, &versions, Contact::Useless, fx);
         }
     }
 
-    /// Updates the interest in these rumors after a contact. `needed` says whether they were new to
-    /// the partner.
+    /// Updates the interest in these rumors after a contact.
     fn record_contact(
         &mut self,
         policy: Policy,
         versions: &[(K, EntryVersion)],
-        needed: bool,
+        contact: Contact,
         fx: &mut Effects<'_, Self>,
     ) {
+        let needed = contact == Contact::Useful;
         // The coin ends a rumor if it falls on side 0. A counter never tosses it.
         let sides = match policy.removal {
             Removal::Coin(k) => k.max(1),
@@ -284,14 +293,15 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
     fn receive(&mut self, from: NodeId, message: Message<K, V>, wall: Duration, fx: &mut Effects<'_, Self>) {
         match (message, self.config.rumor) {
             (Message::Rumors { entries, feedback }, _) => {
-                let (needed, known) = self.apply(entries, true, wall, fx);
+                let spread = true;
+                let (needed, known) = self.apply(entries, spread, wall, fx);
                 if feedback {
                     self.when_durable(fx, |fx| fx.send(from, Message::Heard { needed, known }));
                 }
             }
             (Message::Heard { needed, known }, Some(policy)) => {
-                self.record_contact(policy, &needed, true, fx);
-                self.record_contact(policy, &known, false, fx);
+                self.record_contact(policy, &needed, Contact::Useful, fx);
+                self.record_contact(policy, &known, Contact::Useless, fx);
             }
             (Message::Ask, Some(policy)) => {
                 if !self.hot.is_empty() {

@@ -129,9 +129,10 @@ impl Describe for Party {
         let mut acceptor = realm.acceptor.clone();
         let wire = realm.client.wire;
         if node == realm.client.centre {
-            let entry = |requires_proof| Entry { key_version: 1, requires_proof };
-            let services = realm.client.services.keys().map(|service| (*service, entry(false)));
-            let users = realm.clients.iter().map(|node| ((*node).into(), entry(true)));
+            let service_entry = || Entry { key_version: 1, requires_proof: false };
+            let user_entry = || Entry { key_version: 1, requires_proof: true };
+            let services = realm.client.services.keys().map(|service| (*service, service_entry()));
+            let users = realm.clients.iter().map(|node| ((*node).into(), user_entry()));
             Party::Centre(Kdc::new(services.chain(users).collect(), LIFETIME, acceptor, wire))
         } else if Some(node) == wire {
             Party::Adversary(Adversary::new(realm.adversary.clone()))

@@ -209,12 +209,14 @@ type Fx<'a> = Effects<'a, Ntp>;
 impl Ntp {
     /// A server whose wall clock is a reference clock.
     pub fn primary(me: NodeId, config: Config) -> Self {
-        Ntp::new(me, config, true, Vec::new())
+        let is_primary = true;
+        Ntp::new(me, config, is_primary, Vec::new())
     }
 
     /// A client of `servers`.
     pub fn secondary(me: NodeId, config: Config, servers: impl IntoIterator<Item = NodeId>) -> Self {
-        Ntp::new(me, config, false, servers.into_iter().filter(|server| *server != me).collect())
+        let is_primary = false;
+        Ntp::new(me, config, is_primary, servers.into_iter().filter(|server| *server != me).collect())
     }
 
     fn new(me: NodeId, config: Config, is_primary: bool, servers: Vec<NodeId>) -> Self {
@@ -222,6 +224,7 @@ impl Ntp {
             panic!("{sentence}");
         }
         let zero = Timestamp::default();
+        let is_frequency_known = false;
         Ntp {
             me,
             is_primary,
@@ -230,7 +233,7 @@ impl Ntp {
             has_own_clock: false,
             epoch: zero,
             clock: SoftwareClock::new(zero, 0.0),
-            discipline: Discipline::new(false, zero, &config),
+            discipline: Discipline::new(is_frequency_known, zero, &config),
             system: System { stratum: STRATUM_MAX, ..System::default() },
             seen: LastStep::before_start(),
             saved: None,
@@ -392,7 +395,8 @@ impl Ntp {
         fx.arm(Timer::Poll(server), interval * 15 / 16..=interval * 17 / 16);
         // The server has become unreachable, which may change the majority.
         if is_lost {
-            self.select(hardware, false, fx);
+            let has_new_sample = false;
+            self.select(hardware, has_new_sample, fx);
         }
     }
 
@@ -424,7 +428,8 @@ impl Ntp {
             Err(Refused::Duplicate | Refused::Bogus) => fx.note("ntp answers refused", 1),
             Err(Refused::Unsynchronized | Refused::Nonsense) => {
                 fx.note("ntp answers without time", 1);
-                self.select(hardware, false, fx);
+                let has_new_sample = false;
+                self.select(hardware, has_new_sample, fx);
             }
         }
     }

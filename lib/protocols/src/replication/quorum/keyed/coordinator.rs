@@ -54,9 +54,9 @@ impl<K> Request<K> {
 enum Phase {
     /// The coordinator waits for R copies. `copies` has the answers so far.
     Fetch { copies: BTreeMap<NodeId, VersionedValue>, purpose: Purpose },
-    /// The coordinator sends `copy` to the nodes, and `at` has those that have stored it. The
-    /// client gets `reply` when these are W.
-    Store { copy: VersionedValue, at: BTreeSet<NodeId>, reply: Reply },
+    /// The coordinator sends `copy` to the nodes, and `stored_at` has those that have stored it.
+    /// The client gets `reply` when these are W.
+    Store { copy: VersionedValue, stored_at: BTreeSet<NodeId>, reply: Reply },
     /// The client has its answer, but nodes that answer late are still repaired. `copy` is the
     /// result of the read, and `copies` has the nodes that have answered.
     Repair { copy: VersionedValue, copies: BTreeSet<NodeId> },
@@ -77,7 +77,9 @@ impl<K: RingKey> Quorum<K> {
         for Operation { key, phase, .. } in self.operations.values() {
             let (kind, answered): (_, Vec<&NodeId>) = match phase {
                 Phase::Fetch { copies, purpose: Purpose::Read } => ("read", copies.keys().collect()),
-                Phase::Store { at, reply: Reply::Written { .. }, .. } => ("write", at.iter().collect()),
+                Phase::Store { stored_at, reply: Reply::Written { .. }, .. } => {
+                    ("write", stored_at.iter().collect())
+                }
                 Phase::Fetch { .. } | Phase::Store { .. } | Phase::Repair { .. } => continue,
             };
             sets.insert(alloc::format!("_{kind} {key:?}"), answered);
@@ -88,7 +90,7 @@ impl<K: RingKey> Quorum<K> {
 
         // A write that has its quorum goes on to the last copy, but its client no longer waits.
         let is_open = |operation: &&Operation<K>| match &operation.phase {
-            Phase::Store { at, .. } => at.len() < self.config.write,
+            Phase::Store { stored_at, .. } => stored_at.len() < self.config.write,
             Phase::Fetch { .. } | Phase::Repair { .. } => true,
         };
         let silent = self.operations.values().filter(is_open).flat_map(Operation::silent);
@@ -119,11 +121,11 @@ impl<K: RingKey> Quorum<K> {
     /// A new serial. The first one is random, so that late answers to requests from before a
     /// restart do not count. The shift leaves room to count up.
     fn new_serial(&mut self, fx: &mut Fx<'_, K>) -> Serial {
-        if self.next == Serial(0) {
-            self.next = Serial(fx.entropy() >> 1);
+        if self.last_serial == Serial(0) {
+            self.last_serial = Serial(fx.entropy() >> 1);
         }
-        self.next = Serial(self.next.0 + 1);
-        self.next
+        self.last_serial = Serial(self.last_serial.0 + 1);
+        self.last_serial
     }
 
     /// Begins a read, or the first phase of a register's write: asks the key's nodes for their
@@ -166,7 +168,7 @@ impl<K: RingKey> Quorum<K> {
             return;
         }
 
-        let phase = Phase::Store { copy, at: BTreeSet::new(), reply };
+        let phase = Phase::Store { copy, stored_at: BTreeSet::new(), reply };
         let serial = self.begin(Operation { id, key, preference, stand_ins: BTreeMap::new(), phase }, fx);
         // This node stores its own copy first. The dot must never be used again, so it must be
         // durable before others see it.
@@ -207,11 +209,11 @@ impl<K: RingKey> Quorum<K> {
     /// node's own copy is durable, if it has one.
     fn send_copies(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get(&serial) else { return };
-        let Phase::Store { copy, at, .. } = &operation.phase else { return };
+        let Phase::Store { copy, stored_at, .. } = &operation.phase else { return };
         let key = operation.key.clone();
         let copy = copy.clone();
         // Each receiver, and the node that it stands in for.
-        let lacking = operation.asked().filter(|node| !at.contains(node));
+        let lacking = operation.asked().filter(|node| !stored_at.contains(node));
         let to: Vec<(NodeId, Option<NodeId>)> =
             lacking.map(|node| (node, operation.owner_for(node))).collect();
 
@@ -296,7 +298,8 @@ impl<K: RingKey> Quorum<K> {
             Purpose::Write(value) => {
                 let tag = Tag { counter: newest.tag().counter + 1, node: self.me, nonce: fx.entropy() };
                 let copy = VersionedValue::Tagged { tag, value };
-                let phase = Phase::Store { copy, at: BTreeSet::new(), reply: Reply::Written { dot: None } };
+                let phase =
+                    Phase::Store { copy, stored_at: BTreeSet::new(), reply: Reply::Written { dot: None } };
                 let serial = self.begin(request.in_phase(phase), fx);
                 self.send_copies(serial, fx);
             }
@@ -320,7 +323,7 @@ impl<K: RingKey> Quorum<K> {
         let has_quorum = up_to_date().count() >= self.config.write;
         if writes_back && newest != VersionedValue::Nothing && !has_quorum {
             fx.note("quorum.written_back", 1);
-            let phase = Phase::Store { copy: newest.clone(), at: up_to_date().collect(), reply };
+            let phase = Phase::Store { copy: newest.clone(), stored_at: up_to_date().collect(), reply };
             let serial = self.begin(request.in_phase(phase), fx);
             self.send_copies(serial, fx);
         } else {
@@ -378,11 +381,11 @@ impl<K: RingKey> Quorum<K> {
             return;
         }
         let total = operation.preference.len();
-        let Operation { id, phase: Phase::Store { at, reply, .. }, .. } = operation else { return };
+        let Operation { id, phase: Phase::Store { stored_at, reply, .. }, .. } = operation else { return };
 
-        let before = at.len();
-        at.insert(from);
-        let count = at.len();
+        let before = stored_at.len();
+        stored_at.insert(from);
+        let count = stored_at.len();
         let completes_quorum = before < needed && count >= needed;
         if completes_quorum {
             fx.reply(*id, reply.clone());
@@ -433,7 +436,7 @@ impl<K: RingKey> Quorum<K> {
         let Some(operation) = self.operations.get(&serial) else { return };
         let answered = match &operation.phase {
             Phase::Fetch { .. } => false,
-            Phase::Store { at, .. } => at.len() >= needed,
+            Phase::Store { stored_at, .. } => stored_at.len() >= needed,
             Phase::Repair { .. } => true,
         };
         if !answered {
@@ -470,7 +473,7 @@ impl<K> Operation<K> {
     fn silent(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.preference.iter().copied().filter(|node| match &self.phase {
             Phase::Fetch { copies, .. } => !copies.contains_key(node),
-            Phase::Store { at, .. } => !at.contains(node),
+            Phase::Store { stored_at, .. } => !stored_at.contains(node),
             Phase::Repair { .. } => false,
         })
     }

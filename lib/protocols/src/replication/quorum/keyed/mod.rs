@@ -53,9 +53,9 @@ pub struct Quorum<K = Key> {
     /// The requests that it coordinates, by the serial of their current phase.
     operations: BTreeMap<Serial, Operation<K>>,
     /// The last serial that was given out; 0 before the first request since the start.
-    next: Serial,
+    last_serial: Serial,
     /// The last write to the log; 0 if there was none since the start.
-    last: Ticket,
+    last_write: Ticket,
     /// The last write that is durable.
     durable: Ticket,
     /// This node's answers to itself, by the write that they wait for.
@@ -64,7 +64,7 @@ pub struct Quorum<K = Key> {
     records: usize,
     /// The number of records in the last checkpoint, less one. The next checkpoint waits for as
     /// many more records, so that large checkpoints are rare.
-    rewritten: usize,
+    extra_checkpoint_records: usize,
 }
 
 /// An answer of a node to its own request, when it coordinates a key of which it has a copy.
@@ -98,12 +98,12 @@ impl<K: RingKey> Quorum<K> {
             copies: BTreeMap::new(),
             hints: BTreeMap::new(),
             operations: BTreeMap::new(),
-            next: Serial(0),
-            last: Ticket(0),
+            last_serial: Serial(0),
+            last_write: Ticket(0),
             durable: Ticket(0),
             local_answers: BTreeMap::new(),
             records: 0,
-            rewritten: 0,
+            extra_checkpoint_records: 0,
         }
     }
 
@@ -143,9 +143,11 @@ impl<K: RingKey> Quorum<K> {
     /// which replaces them. Returns the write after which the change is durable.
     fn record(&mut self, record: Record<K>, fx: &mut Fx<'_, K>) -> Ticket {
         self.records += 1;
-        let is_checkpoint_due = self.records > self.config.records_max.saturating_add(self.rewritten);
-        self.last = if is_checkpoint_due { self.write_checkpoint(record, fx) } else { fx.write(record) };
-        self.last
+        let is_checkpoint_due =
+            self.records > self.config.records_max.saturating_add(self.extra_checkpoint_records);
+        self.last_write =
+            if is_checkpoint_due { self.write_checkpoint(record, fx) } else { fx.write(record) };
+        self.last_write
     }
 
     /// Writes a checkpoint, which includes the change of `record`, and drops the log before it.
@@ -159,7 +161,7 @@ impl<K: RingKey> Quorum<K> {
             fx.write(record);
         }
         self.records = 0;
-        self.rewritten = records.len() - 1;
+        self.extra_checkpoint_records = records.len() - 1;
         let tickets: Vec<Ticket> = records.into_iter().map(|record| fx.write(record)).collect();
         fx.forget(tickets[0]);
         tickets[tickets.len() - 1]

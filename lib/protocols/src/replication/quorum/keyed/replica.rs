@@ -76,7 +76,7 @@ impl<K: RingKey> Quorum<K> {
         let has_changed = ours.merge(copy);
         if !has_changed && weight(ours) > RELOGGED_BYTES_MAX {
             // The copy is in the log already, but that write may not be durable yet.
-            return self.last;
+            return self.last_write;
         }
         let copy = ours.clone();
         self.record(Record::Copy { key: key.clone(), copy }, fx)
@@ -87,7 +87,7 @@ impl<K: RingKey> Quorum<K> {
         let kept = self.hints.entry((owner, key.clone())).or_default();
         let has_changed = kept.merge(copy);
         if !has_changed && weight(kept) > RELOGGED_BYTES_MAX {
-            return self.last;
+            return self.last_write;
         }
         let copy = kept.clone();
         self.record(Record::Hint { owner, key: key.clone(), copy }, fx)
@@ -95,7 +95,7 @@ impl<K: RingKey> Quorum<K> {
 
     /// The last write, if it is not durable yet.
     fn unsynced(&self) -> Option<Ticket> {
-        (self.last > self.durable).then_some(self.last)
+        (self.last_write > self.durable).then_some(self.last_write)
     }
 
     /// Passes this node's answer to its own coordinator. Like the answers of others, it counts only

@@ -56,10 +56,8 @@ impl Describe for Node {
     /// The first node is the view service. The others are a synchronous primary and its backups.
     fn default_config(nodes: &[NodeId]) -> Setup {
         let arrangement = Arrangement::PrimaryBackup { synchronous: true };
-        Setup::new(
-            Config { service: nodes[0], ..Config::new(arrangement, nodes[1..].iter().copied()) },
-            false,
-        )
+        let config = Config { service: nodes[0], ..Config::new(arrangement, nodes[1..].iter().copied()) };
+        Setup { config, replies_anywhere: false }
     }
 
     /// The option `acknowledge` makes a primary with backups, and `reads` makes a chain.

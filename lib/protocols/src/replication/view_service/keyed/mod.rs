@@ -47,7 +47,8 @@ impl Node {
     /// The node `me` before its start. Each reply comes from the node that took the command, so the
     /// head of a chain answers a write when the tail's acknowledgement has come back.
     pub fn new(me: NodeId, config: Config) -> Self {
-        Node::with(me, config, false)
+        let replies_anywhere = false;
+        Node::with(me, config, replies_anywhere)
     }
 
     /// See [`Setup::replies_anywhere`] for the last parameter.

@@ -51,7 +51,8 @@ impl Service {
             Input::Start { saved } => self.start(cx.now, saved, fx),
             Input::Fire(Tick) => {
                 self.arm(fx);
-                self.review(cx.now, false, fx);
+                let cannot_go_on = false;
+                self.review(cx.now, cannot_go_on, fx);
             }
             Input::Receive { from, message: Message::Alive { view, restarted, last, at } }
                 if self.config.servers.contains(&from) =>

@@ -187,7 +187,7 @@ impl<K: RingKey> Chord<K> {
     /// for several of them in a row, it is made to begin there.
     fn on_predecessor_report(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_, K>) {
         if wants_keys {
-            self.transfer_range_to(peer, true, fx);
+            self.transfer_range_to(peer, wants_keys, fx);
         }
 
         let ring = self.config.ring;

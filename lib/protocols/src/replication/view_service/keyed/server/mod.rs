@@ -141,8 +141,9 @@ impl<K: Datum, V: Datum> Server<K, V> {
             "_copies",
             copies.map(|(key, value)| (alloc::format!("copies/{key:?}"), alloc::format!("{value:?}"))),
         );
-        let is_behind =
-            |(_, follower): &(&NodeId, &Follower)| follower.counts && follower.acknowledged < self.log.last();
+        let is_behind = |(_, follower): &(&NodeId, &Follower)| {
+            follower.delays_commits && follower.acknowledged < self.log.last()
+        };
         view.waits_for(self.followers.iter().filter(is_behind).map(|(node, _)| *node));
     }
 
@@ -155,8 +156,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
             }
             Input::Fire(Tick) => {
                 self.say_alive(cx.now, fx);
-                self.settle(cx.now, fx);
-                self.repeat(cx.now, fx);
+                self.advance_stable(cx.now, fx);
+                self.repeat_unanswered(cx.now, fx);
             }
             Input::Command { id, command: Command::Write(key, value) } => {
                 self.write(id, key, value, cx.now, fx);
@@ -234,14 +235,15 @@ impl<K: Datum, V: Datum> Server<K, V> {
         }
 
         // An asynchronous primary answers a write as soon as its own disk has it.
-        if self.config.arrangement.is_asynchronous() && self.answers(now) {
+        let answers = self.answers(now);
+        if self.config.arrangement.is_asynchronous() && answers {
             for update in self.log.after(before).into_iter().flatten() {
                 if update.lsn <= self.durable {
-                    self.answer_write(&update, true, fx);
+                    self.answer_write(&update, answers, fx);
                 }
             }
         }
-        self.settle(now, fx);
+        self.advance_stable(now, fx);
     }
 
     // Views.
@@ -316,14 +318,14 @@ impl<K: Datum, V: Datum> Server<K, V> {
         // The followers that asked too early get their transfers now.
         let mut waiting = Vec::new();
         for (node, follower) in &mut self.followers {
-            if let Some(committed) = follower.waits.take() {
+            if let Some(committed) = follower.early_follow.take() {
                 waiting.push((*node, committed));
             }
         }
         for (node, committed) in waiting {
             self.transfer(node, committed, now, fx);
         }
-        self.settle(now, fx);
+        self.advance_stable(now, fx);
     }
 
     /// Whether it is the primary or the tail, and may answer clients because it has a lease.

@@ -3,7 +3,7 @@
 //! In each view, a *follower* (a downstream neighbour) first sends `Follow`, and gets a `Transfer`
 //! that replaces its uncommitted updates. It is then *in step*, and gets further updates in
 //! `Replicate` messages. An `Ack` says what is durable at the follower and further downstream, and
-//! [`Server::settle`] derives the commits from it.
+//! [`Server::advance_stable`] derives the commits from it.
 //!
 //! The servers form a chain, or a primary has all backups as its followers. This file has both
 //! sides: `self.in_step` is a server's own state as a follower, and `Follower` is its record of a
@@ -11,8 +11,8 @@
 //! the committed updates have made.
 //!
 //! A *joining* server is a follower that is brought up to date for the next view. At first commits
-//! do not wait for it. After its first acknowledgement it *counts*, so they do. Once it has all
-//! committed updates it is *ready*, and the view service is told.
+//! do not wait for it. After its first acknowledgement they do. Once it has all committed updates
+//! it is *ready*, and the view service is told.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -38,12 +38,12 @@ pub(super) struct Follower {
     pub(super) acknowledged: Lsn,
     /// The position in its `Follow`, if that came before this server was in step itself. The
     /// transfer is sent once this server is in step.
-    pub(super) waits: Option<Lsn>,
+    pub(super) early_follow: Option<Lsn>,
     /// Whether it has been sent a transfer in this view.
     in_step: bool,
     /// Whether commits wait for this follower although it is only joining. They always wait for the
     /// others.
-    pub(super) counts: bool,
+    pub(super) delays_commits: bool,
     /// Whether a joining server has every committed update.
     is_ready: bool,
     /// When it last acknowledged something, or was sent something to acknowledge.
@@ -97,7 +97,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
                 follower.acknowledged = follower.acknowledged.max(lsn);
                 follower.sent = follower.sent.max(lsn);
                 follower.heard = now;
-                self.settle(now, fx);
+                self.advance_stable(now, fx);
                 self.pass_on(now, fx);
             }
             Message::Query { request, key, .. } if self.view.contains(from) && self.answers(now) => {
@@ -111,7 +111,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
     pub(super) fn transfer(&mut self, to: NodeId, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let Some(follower) = self.followers.get_mut(&to) else { return };
         if !self.in_step {
-            follower.waits = Some(committed);
+            follower.early_follow = Some(committed);
             return;
         }
         follower.heard = now;
@@ -298,7 +298,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
     }
 
     /// Repeats the messages that may have been lost.
-    pub(super) fn repeat(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
+    pub(super) fn repeat_unanswered(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         if self.place.is_some() && !self.in_step {
             self.ask_to_follow(fx);
             return;
@@ -324,14 +324,16 @@ impl<K: Datum, V: Datum> Server<K, V> {
 
     /// Computes the last update that is durable here and downstream, and acknowledges it upstream.
     /// Commits it if this server decides commits.
-    pub(super) fn settle(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
+    pub(super) fn advance_stable(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         let Some(place) = self.place() else { return };
         let decides = place.decides;
-        // Commits do not wait for a joining server until it `counts`. But the log retains all that
-        // it lacks, so they do wait once that has become too much.
+        // At first commits do not wait for a joining server. But the log retains all that it lacks,
+        // so they do wait once that has become too much.
         let exempt = if self.log.retains_too_much() { None } else { self.view.joining };
-        let counted =
-            self.followers.iter().filter(|(node, follower)| exempt != Some(**node) || follower.counts);
+        let counted = self
+            .followers
+            .iter()
+            .filter(|(node, follower)| exempt != Some(**node) || follower.delays_commits);
         let stable = counted.map(|(_, follower)| follower.acknowledged).fold(self.durable, Lsn::min);
         if stable > self.stable {
             self.stable = stable;
@@ -356,7 +358,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
             // So commits wait for it as soon as it has answered. Once it has all that is committed,
             // it may be a server of the next view.
             follower.is_ready = follower.acknowledged >= committed;
-            follower.counts = follower.is_ready || follower.acknowledged > Lsn::default();
+            follower.delays_commits = follower.is_ready || follower.acknowledged > Lsn::default();
             if follower.is_ready {
                 fx.send(self.config.service, Message::Ready { view, node });
             }
