@@ -111,9 +111,13 @@ impl Rebalance {
         let Some(rank) = targets.iter().position(is_short) else { return Ok(targets) };
         // Some shard lacks a copy. The rest only finds out which reason to name.
         let is_missed = |id: &&NodeId| self.candidates[*id].is_away && !targets[rank].contains(*id);
+        let would_fit_without_outage = |pieces: Vec<Piece>| {
+            let is_zone_out = false;
+            !spread(pieces, is_zone_out).iter().any(is_short)
+        };
         if let Some(away) = holders.keys().find(is_missed) {
             Err(Refusal::Away(*away))
-        } else if is_zone_out && !spread(pieces, false).iter().any(is_short) {
+        } else if is_zone_out && would_fit_without_outage(pieces) {
             Err(Refusal::ZoneOut)
         } else {
             Err(Refusal::NoRoom(rank))

@@ -159,7 +159,7 @@ impl Situation<'_> {
         after.make(the_move);
         let step = self.step_to(&after, Reason::Busy(giver, the_move.rank));
         // Once it has moved, the shard must not be wanted back for the sake of the balance.
-        let move_back = after.sparing(self.signals.leader).move_by_size(Aim::Balance, 0);
+        let move_back = after.with_log_work_of(self.signals.leader).move_by_size(Aim::Balance, 0);
         move_back.is_none().then_some(step)
     }
 
@@ -191,7 +191,7 @@ impl Situation<'_> {
         // A repair may split down to this measure, and a merge must not undo that.
         let bytes_max = self.split_bytes(layout, layout.quotas().least) / 2;
         let is_at_rest = |shard: &Shard| {
-            let sound = self.signals.those(&shard.replicas, Condition::Sound);
+            let sound = self.signals.members_in_condition(&shard.replicas, Condition::Sound);
             shard.replicas == shard.target && sound.eq(shard.target.iter().copied())
         };
 

@@ -5,7 +5,7 @@
 //! members and the shards. The planner works in three stages:
 //! 1. It forecasts which members will be lost. The layout lacks them, and has a *piece* for each
 //!    shard, whose target has only the members that can be counted on.
-//! 2. The layout improves itself by *moves*, each from a *giver* to another member (`layout.rs`).
+//! 2. The layout improves itself by *moves*, each from a *giver* to another member (`layout/`).
 //!    A move without a giver adds a copy.
 //! 3. The result becomes a *step*: a plan with new targets, and the reason for it.
 
@@ -65,7 +65,7 @@ impl Planner {
             situation,
             ahead,
             members: &members,
-            planned_bytes: situation.sums(|load| load.bytes),
+            planned_bytes: situation.totals_by_member(|load| load.bytes),
             growth_apart,
             growth_together,
         };
@@ -76,7 +76,7 @@ impl Planner {
         let serves = |id| members.get(&id).is_some_and(|member| member.takes == Takes::Always);
         let is_zone_out = situation.lacks_a_zone(serves);
 
-        let mut layout = Layout::new(pieces, members, map.copies as usize).sparing(signals.leader);
+        let mut layout = Layout::new(pieces, members, map.copies as usize).with_log_work_of(signals.leader);
         layout.flaw = flaw;
         layout.is_zone_out = is_zone_out;
         layout
@@ -149,7 +149,8 @@ impl Forecast<'_> {
             _ => &ShardLoad::default(),
         };
         let growth = u128::from(load.peak_bytes.saturating_sub(load.bytes));
-        let lacks_majority = signals.those(&shard.replicas, Absent).count() * 2 >= shard.replicas.len();
+        let lacks_majority =
+            signals.members_in_condition(&shard.replicas, Absent).count() * 2 >= shard.replicas.len();
         Piece {
             bytes: load.bytes,
             peak_bytes: load.bytes + (growth * self.growth_together / self.growth_apart) as u64,
@@ -171,9 +172,9 @@ impl Forecast<'_> {
         let copies = shard.target.len();
 
         // An operator's move gets some time, unless it is a repair.
-        let is_repair = signals.those(replicas, Sound).count() < copies;
-        let is_pause_over = is_due(Some(planner.rest(situation)), ahead);
-        let is_urgent = is_repair || is_pause_over;
+        let is_repair = signals.members_in_condition(replicas, Sound).count() < copies;
+        let is_rest_over = is_due(Some(planner.rest_left_after_foreign_plan(situation)), ahead);
+        let is_urgent = is_repair || is_rest_over;
         let is_gone = |id: &NodeId| is_due(planner.deadlines(situation, *id).absent, ahead);
         let is_awaited_in_vain = |id: &NodeId| {
             let is_receiver = !replicas.contains(id);
@@ -190,7 +191,7 @@ impl Forecast<'_> {
         // A sound replica that was to give up the shard can fill a gap without a copy.
         let gaps = copies - target.len();
         let outgoing = replicas - &shard.target;
-        target.extend(signals.those(&outgoing, Sound).take(gaps));
+        target.extend(signals.members_in_condition(&outgoing, Sound).take(gaps));
 
         // Members that have announced their absence must not take a majority with them.
         let away = Vec::from_iter(target.iter().copied().filter(|id| planner.away_for(*id).is_some()));
@@ -232,7 +233,7 @@ impl Situation<'_> {
 
     /// The step that gives up copies which stand in for a lost zone, at members that are filling
     /// up. A shard loses one only while all its replicas are in place, sound and undamaged.
-    pub(super) fn shed(self, layout: &Layout) -> Option<Step> {
+    pub(super) fn step_dropping_spare_copies(self, layout: &Layout) -> Option<Step> {
         let is_in_layout = |id| layout.shares.iter().any(|share| share.id == id);
         if !self.lacks_a_zone(is_in_layout) || !self.signals.is_measured() {
             return None;
@@ -243,7 +244,7 @@ impl Situation<'_> {
             share.is_some_and(|share| share.member.takes == Takes::Always)
         };
         let mut after = layout.clone();
-        let givers = after.shed(|rank| {
+        let givers = after.drop_spare_copies(|rank| {
             let Shard { replicas, target, complete, .. } = &self.map.shards[rank];
             replicas == target && replicas == complete && replicas.iter().all(is_fit)
         });
@@ -311,7 +312,7 @@ impl Situation<'_> {
         let shards_losing =
             |ids: &BTreeSet<NodeId>| losses.iter().filter(|lost| !lost.is_disjoint(ids)).count();
 
-        let sound: BTreeSet<NodeId> = self.signals.those(&gone, Sound).collect();
+        let sound: BTreeSet<NodeId> = self.signals.members_in_condition(&gone, Sound).collect();
         let unsound = &gone - &sound;
         if !unsound.is_empty() {
             let count = shards_losing(&unsound);

@@ -179,7 +179,11 @@ pub(crate) struct ShardSignals {
 
 impl Signals {
     /// Those of `ids` that are in this condition.
-    fn those(&self, ids: &BTreeSet<NodeId>, condition: Condition) -> impl Iterator<Item = NodeId> {
+    fn members_in_condition(
+        &self,
+        ids: &BTreeSet<NodeId>,
+        condition: Condition,
+    ) -> impl Iterator<Item = NodeId> {
         ids.iter().copied().filter(move |id| self.condition(id) == condition)
     }
 
@@ -240,35 +244,40 @@ pub struct Step {
     pub(crate) plan: Plan,
 }
 
+/// The place of a shard in the map, from 0.
+type Rank = usize;
+/// A number of shards or of replicas.
+type Count = usize;
+
 /// The change that a [`Step`] makes, and its cause. A shard is named by its rank before the step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reason {
     /// These members are not sound, and are replaced in this number of shards.
-    Unsound(BTreeSet<NodeId>, usize),
+    Unsound(BTreeSet<NodeId>, Count),
     /// These members have no room for the shards that they were to copy.
     NoRoom(BTreeSet<NodeId>),
     /// This number of shards has too few copies.
-    TooFewCopies(usize),
+    TooFewCopies(Count),
     /// This number of shards has several copies in one zone, and none in another.
-    TooFewZones(usize),
+    TooFewZones(Count),
     /// These shards are too large, and are split.
-    Large(Vec<usize>),
+    Large(Vec<Rank>),
     /// These shards are small and idle, and are merged with the ones after them.
-    Small(Vec<usize>),
+    Small(Vec<Rank>),
     /// These shards are small and idle, and move to the members of a neighbour for a merge.
-    Apart(Vec<usize>),
+    Apart(Vec<Rank>),
     /// This member is the fullest one to give shards away. This number of replicas moves.
-    Full(NodeId, usize),
+    Full(NodeId, Count),
     /// This member has too many changes, and gives this shard to another member.
-    Busy(NodeId, usize),
+    Busy(NodeId, Rank),
     /// This member has too many changes, mostly of this shard, which is split.
-    BusyShard(NodeId, usize),
+    BusyShard(NodeId, Rank),
     /// These members are leaving or will be away, and give up this number of shards.
-    Leaving(BTreeSet<NodeId>, usize),
+    Leaving(BTreeSet<NodeId>, Count),
     /// These members are filling up while a zone is out. They give up this number of copies that
     /// share a zone with another one.
-    Spare(BTreeSet<NodeId>, usize),
+    Spare(BTreeSet<NodeId>, Count),
 }
 
 impl Reason {
@@ -367,7 +376,7 @@ pub(crate) struct Situation<'a> {
 
 impl Situation<'_> {
     /// For each member, the sum of a figure over the shards that it shall hold.
-    fn sums(self, figure: fn(&ShardLoad) -> u64) -> BTreeMap<NodeId, u64> {
+    fn totals_by_member(self, figure: fn(&ShardLoad) -> u64) -> BTreeMap<NodeId, u64> {
         let mut sums = BTreeMap::<NodeId, u64>::new();
         for (shard, seen) in self.map.shards.iter().zip(&self.signals.shards) {
             for member in &shard.target {
@@ -381,7 +390,8 @@ impl Situation<'_> {
     /// Whether a move is under way that can end. One that cannot must not hold up the other shards.
     fn is_copying(self) -> bool {
         self.map.shards.iter().zip(&self.signals.shards).any(|(Shard { replicas, target, .. }, seen)| {
-            let sound: BTreeSet<NodeId> = self.signals.those(target, Condition::Sound).collect();
+            let sound: BTreeSet<NodeId> =
+                self.signals.members_in_condition(target, Condition::Sound).collect();
             let can_end = sound.len() > target.len() / 2 && (target - replicas).is_subset(&sound);
             replicas != target && seen.has_sound_replica && can_end
         })
@@ -442,12 +452,12 @@ impl Planner {
 
     /// The time that is left of the rest after the last plan; zero if this planner has made that
     /// plan.
-    fn rest(&self, situation: Situation<'_>) -> Duration {
-        if self.last_plan.is_own { Duration::ZERO } else { self.rest_after_any_plan(situation) }
+    fn rest_left_after_foreign_plan(&self, situation: Situation<'_>) -> Duration {
+        if self.last_plan.is_own { Duration::ZERO } else { self.rest_left_after_any_plan(situation) }
     }
 
     /// The time that is left of the rest after the last plan, whoever has made it.
-    fn rest_after_any_plan(&self, situation: Situation<'_>) -> Duration {
+    fn rest_left_after_any_plan(&self, situation: Situation<'_>) -> Duration {
         situation.config.rest.saturating_sub(self.now - self.last_plan.seen_at)
     }
 
@@ -463,7 +473,7 @@ impl Planner {
 
         // The moments to look at, as times from now: now, the end of the rest, and the deadlines
         // of the members.
-        let mut waits = BTreeSet::from([Duration::ZERO, self.rest(situation)]);
+        let mut waits = BTreeSet::from([Duration::ZERO, self.rest_left_after_foreign_plan(situation)]);
         for id in situation.signals.members.keys() {
             let Deadlines { failed, behind, absent } = self.deadlines(situation, *id);
             waits.extend([failed, behind, absent].into_iter().flatten());
@@ -479,14 +489,16 @@ impl Planner {
         let step = match situation.improve(&layout, Aim::RoomAtPeak, moves_max) {
             Some(step) => step,
             None if situation.is_copying() => return None,
-            None => situation.shed(&layout).or_else(|| situation.split_for_room(&layout))?,
+            None => {
+                situation.step_dropping_spare_copies(&layout).or_else(|| situation.split_for_room(&layout))?
+            }
         };
 
         // During the rest, an operator may be about to add the missing copies. But a shard with a
         // single copy cannot wait for that.
         let has_single_copy =
             situation.map.copies > 1 && layout.pieces.iter().any(|piece| piece.has_one_copy);
-        let is_resting = wait < self.rest(situation);
+        let is_resting = wait < self.rest_left_after_foreign_plan(situation);
         if is_resting && matches!(step.reason, Reason::TooFewCopies(_)) && !has_single_copy {
             return None;
         }
@@ -515,11 +527,11 @@ impl Planner {
         // After a split by load, the rest lets the changes of the parts be counted. Otherwise there
         // is no rest while some member is tight.
         if self.last_plan.is_by_load {
-            self.rest_after_any_plan(situation)
+            self.rest_left_after_any_plan(situation)
         } else if layout.shares.iter().any(Share::is_tight) {
             Duration::ZERO
         } else {
-            self.rest(situation)
+            self.rest_left_after_foreign_plan(situation)
         }
     }
 
@@ -529,7 +541,7 @@ impl Planner {
         let steps = layout.shares.iter().enumerate().filter_map(|(at, share)| {
             let left = self.timers.get(&share.id)?.busy.until(situation.config.load_lasts)?;
             let step = situation.spread_load(layout, at).ok()?;
-            Some(Step { wait: left.max(self.rest_after_any_plan(situation)), ..step })
+            Some(Step { wait: left.max(self.rest_left_after_any_plan(situation)), ..step })
         });
         steps.min_by_key(|step| step.wait)
     }

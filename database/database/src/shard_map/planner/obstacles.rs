@@ -1,6 +1,6 @@
 //! Why the planner leaves a shard as it is, although something is wrong with it.
 //!
-//! The terms are those of `shard_map/layout.rs`. A `Layout` places the shards, its `pieces`, on
+//! The terms are those of `shard_map/layout/`. A `Layout` places the shards, its `pieces`, on
 //! the members, its `shares`. A shard is named by its *rank*, its place in the map, and a member by
 //! its place in `shares`. A shard that misses an `Aim`, such as having all its copies, has a
 //! `Need`: that aim, and the moves of which one would serve it. An *obstacle* is the reason why
@@ -80,7 +80,7 @@ impl Survey<'_> {
     fn reported_aim(&self, rank: usize, aim: Aim) -> Aim {
         let piece = &self.layout.pieces[rank];
         let lost_replicas = &self.lost_members(rank) & &piece.replicas;
-        let sound = self.situation.signals.those(&lost_replicas, Condition::Sound).count();
+        let sound = self.situation.signals.members_in_condition(&lost_replicas, Condition::Sound).count();
         let is_complete = piece.target.len() + sound >= self.situation.map.copies as usize;
         if aim == Aim::Copies && is_complete { Aim::Evacuation } else { aim }
     }

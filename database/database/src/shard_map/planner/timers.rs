@@ -255,7 +255,7 @@ impl Planner {
     fn advance_timers(&mut self, situation: Situation<'_>, passed: Duration) {
         let Situation { signals, config, flaw, .. } = situation;
         let is_measured = signals.is_measured();
-        let changes = situation.sums(|load| load.changes);
+        let changes = situation.totals_by_member(|load| load.changes);
         let all_changes = changes.values().copied().fold(0, u64::saturating_add);
         let holders = signals.holders().count().max(1) as u64;
         let changes_max = config.changes_min.max(all_changes.saturating_mul(3) / (2 * holders));
