@@ -172,8 +172,8 @@ fn apply_command<K: Kv>(
         exit_with(too_new(&format!("the entry at {index}"), level));
     }
     let envelope = Envelope::decode(bytes.clone()).expect("a committed entry holds an envelope");
-    if level.lasting() > state.cluster.own.level {
-        state.cluster.own.level = level.lasting();
+    if level.lasting() > state.cluster.status.level {
+        state.cluster.status.level = level.lasting();
         // Persist soon, so that an older program refuses the store at its start.
         base.persistence.entries = state.config.persist_entries;
     }

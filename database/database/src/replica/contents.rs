@@ -63,7 +63,7 @@ impl<K: Kv> Replica<K> {
 
     /// The format level, the alarms and the comparison of replicas.
     pub fn cluster(&self) -> &ClusterState {
-        &self.base.state.cluster.own
+        &self.base.state.cluster.status
     }
 
     /// The list of members; `None` if it never changed since the cluster was founded.

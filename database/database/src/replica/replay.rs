@@ -80,7 +80,7 @@ impl<K: Kv> Replica<K> {
         if state.config.flaws.apply_again_after_restart {
             applied.index = Index(applied.index.0.saturating_sub(ENTRIES_APPLIED_AGAIN));
         }
-        let level = state.cluster.own.level;
+        let level = state.cluster.status.level;
         let boot = state.sessions.boot(self.node());
         Ok(StartState { applied, leases: state.leases()?, level, boot })
     }

@@ -98,7 +98,7 @@ pub(super) struct Cover {
     /// The shards to ask each member for.
     pub shares: BTreeMap<NodeId, Vec<usize>>,
     /// The shards that none of the sources holds.
-    pub others: Vec<usize>,
+    pub unassigned: Vec<usize>,
 }
 
 impl Reports {
@@ -127,13 +127,13 @@ impl Reports {
 
     /// Whether a member's program knows all kinds of requests that this one does. The older
     /// programs send no report of their load.
-    pub fn is_current<K: Kv>(&self, state: &State<K>, member: NodeId) -> bool {
+    pub fn knows_all_requests<K: Kv>(&self, state: &State<K>, member: NodeId) -> bool {
         member == state.config.me || self.load_of(member).is_some()
     }
 
     /// Whether all [`Reports::sources`] of a shard know all kinds of requests.
-    pub fn are_sources_current<K: Kv>(&self, state: &State<K>, rank: usize) -> bool {
-        self.sources(state, rank).into_iter().all(|member| self.is_current(state, member))
+    pub fn do_sources_know_all_requests<K: Kv>(&self, state: &State<K>, rank: usize) -> bool {
+        self.sources(state, rank).into_iter().all(|member| self.knows_all_requests(state, member))
     }
 
     /// The zones that the members have reported, or else those of the last plan.
@@ -258,7 +258,7 @@ impl Reports {
                 Some((member, Drawbacks { condition: Condition::Sound | Condition::Behind, .. })) => {
                     cover.shares.entry(member).or_default().push(rank)
                 }
-                _ => cover.others.push(rank),
+                _ => cover.unassigned.push(rank),
             }
         }
         cover
@@ -339,8 +339,8 @@ impl Reports {
         }
     }
 
-    /// This member's next report.
-    pub fn own<K: Kv>(&mut self, state: &State<K>, copying: Vec<CopyProgress>) -> Report {
+    /// Makes this member's own report, with a new sequence number.
+    pub fn next_report<K: Kv>(&mut self, state: &State<K>, copying: Vec<CopyProgress>) -> Report {
         self.last_sequence += 1;
         let applied = state.point.index;
         let PersistedKeys { index: persisted, held: persisted_held } = state.holdings.persisted.clone();

@@ -34,7 +34,7 @@ impl Savepoint {
         Savepoint {
             index: state.point.index,
             term: state.point.term,
-            level: state.cluster.own.level,
+            level: state.cluster.status.level,
             revision: state.store.revision(),
             sequences: batch.applied.sequences.len(),
         }
@@ -80,7 +80,7 @@ impl Savepoint {
             intents: _,
             holdings: _,
             was_emptied: _,
-            owes_abandoned: _,
+            must_hold_abandoned: _,
             // No entry changes these.
             config: _,
             boot: _,
@@ -90,7 +90,7 @@ impl Savepoint {
         } = state;
         *index = self.index;
         *term = self.term;
-        cluster.own.level = self.level;
+        cluster.status.level = self.level;
 
         let expected = self.revision;
         let found = store.revision();

@@ -256,7 +256,7 @@ impl<K: Kv> Snapshots<K> {
         };
         // Entries that have waited for the copy of a shard are applied first.
         apply::resume(base, sharding, out);
-        if base.state.cluster.own.level >= Level::SHARDS && base.state.point.index >= point.index {
+        if base.state.cluster.status.level >= Level::SHARDS && base.state.point.index >= point.index {
             // The store is ahead of the log, and only the log needs this snapshot.
             base.persist(out);
             return raft::Done::Installed { point, next: None };
@@ -342,7 +342,7 @@ fn load<K: Kv>(state: &mut State<K>, point: &SnapshotMeta, is_shared: bool) -> V
 /// Tells the node of an installed snapshot, and answers the clients whose changes it has applied.
 /// Their results are lost, so the reply reports an unknown outcome.
 fn report<K: Kv>(state: &State<K>, sequences: Vec<u64>, out: &mut Output<Node>) {
-    out.done(Done::Restored { leases: expect_engine(state.leases()), level: state.cluster.own.level });
+    out.done(Done::Restored { leases: expect_engine(state.leases()), level: state.cluster.status.level });
     state.report_list(out);
     state.report_phase(out);
     for sequence in &sequences {

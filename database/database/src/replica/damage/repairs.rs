@@ -34,11 +34,11 @@
 
 // This file asks the questions. Its parts:
 // - `others`: the members that can help;
-// - `in_vain` and `retries`: what the members have said, and when they are asked again;
+// - `failed_questions` and `retries`: what members have said, and when they are asked again;
 // - `without_data`: rules 3 to 5;
 // - `sound_copy`: rule 6;
 // - `report`: what the driver is told.
-mod in_vain;
+mod failed_questions;
 mod others;
 mod report;
 mod retries;
@@ -53,11 +53,11 @@ use synod_raft::Index;
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{FirstOutcome, RepairAnswer, RepairStep, Revision, Tolerance};
 
-use self::in_vain::{InVain, Responses};
+use self::failed_questions::{FailedQuestions, Responses};
 use self::others::peers;
 pub use self::report::DamageReport;
 use self::retries::Retries;
-use self::sound_copy::SoundCopy;
+use self::sound_copy::SoundCopySearch;
 use super::host::{Applier, Host};
 use super::offers;
 use super::outcomes::lost_keys_of;
@@ -89,11 +89,12 @@ struct Questions {
     asked: Option<Asked>,
     /// The member that has helped last. It is asked first.
     helper: NodeId,
-    in_vain: InVain,
+    failed_questions: FailedQuestions,
     retries: Retries,
-    sound_copy: SoundCopy,
-    /// Whether the last round has left only damage that ends after the member's own sweep.
-    awaits_sweep: bool,
+    sound_copy_search: SoundCopySearch,
+    /// Whether the last round has left only damage that ends after the member's own sweep: the
+    /// store has said so, or it has lacked compacted changes and no member was asked in vain.
+    is_rest_left_to_sweep: bool,
     /// See [`Standing::stuck_at`].
     stuck_at: Index,
     /// Whether another step is due at once.
@@ -198,7 +199,7 @@ impl<K: Kv> Repairs<K> {
         applier: &mut impl Applier<H>,
         out: &mut Output<Node>,
     ) -> bool {
-        if let Some(peer) = self.questions.sound_copy.peer.take() {
+        if let Some(peer) = self.questions.sound_copy_search.peer.take() {
             self.replacement.begin(now, peer, host.applied());
         }
         let successes_before = self.replacement.successes;
@@ -242,7 +243,7 @@ impl Questions {
             self.asked = None;
             self.helper = from;
             self.retries.pause = Duration::ZERO;
-            self.in_vain.note_help();
+            self.failed_questions.note_help();
             self.totals.restored += host.store_mut().take_restored();
             // The rest of the damage may wait for the sweep.
             host.impairment_mut().pauses_upkeep = false;
@@ -354,9 +355,9 @@ impl Questions {
     fn begin(&mut self, host: &mut impl Host, out: &mut Output<Node>) {
         host.impairment_mut().tolerance = Tolerance::Strict;
         host.impairment_mut().is_lost = false;
-        self.retries.at = None;
-        self.in_vain = InVain::default();
-        self.sound_copy.forget_proof();
+        self.retries.forget_next_round();
+        self.failed_questions = FailedQuestions::default();
+        self.sound_copy_search.forget_proof();
         // The record of the damage has to survive a crash.
         if host.store().is_damaged() {
             host.begin_persist(out);
@@ -382,9 +383,9 @@ impl Questions {
         // this member needs may have changed.
         let has_peers = peers(host).next().is_some();
         host.store_mut().retry_repairs(has_peers);
-        self.retries.at = None;
-        self.in_vain.begin_round();
-        self.sound_copy.may_recover_at = None;
+        self.retries.forget_next_round();
+        self.failed_questions.begin_round();
+        self.sound_copy_search.may_recover_at = None;
     }
 
     /// Takes the store's next step of the repair, and asks its question if it has one. Returns the
@@ -407,7 +408,7 @@ impl Questions {
             return Some(asked.waits_until);
         }
 
-        if self.retries.at.is_some_and(|at| at <= now) {
+        if self.retries.is_next_round_due(now) {
             self.begin_round(host);
         }
         match unless_damaged(host.repair_step()) {
@@ -476,12 +477,13 @@ impl Questions {
     /// Lets the store go on to its other damage, after all members have been `asked` in vain.
     fn postpone(&mut self, now: Mono, host: &mut impl Host, asked: &Asked) {
         let store = host.store_mut();
-        self.in_vain.note(&asked.responses);
+        self.failed_questions.note(&asked.responses);
         let mut may_give_up = false;
         // Held history is compacted, but retained for a backup, a standby or a copy. If all members
         // keep refusing a part of it, the store gives it up as far as the end of that hole.
         if store.asks_for_held_history() {
-            may_give_up = self.in_vain.note_held_history(now, name_of(&asked.question), &asked.responses);
+            may_give_up =
+                self.failed_questions.note_held_history(now, name_of(&asked.question), &asked.responses);
         }
         if !may_give_up {
             store.postpone_repair();

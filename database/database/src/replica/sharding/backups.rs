@@ -180,8 +180,8 @@ fn sources_of<K: Kv>(
 
     // This shares the shards out among few members. It avoids none, and does not rotate its choice.
     let cover = reports.cover(state, needed.into_iter(), &BTreeSet::new(), 0);
-    let has_each_a_source = cover.others.is_empty();
-    let do_all_know_parts = cover.shares.keys().all(|member| reports.is_current(state, *member));
+    let has_each_a_source = cover.unassigned.is_empty();
+    let do_all_know_parts = cover.shares.keys().all(|member| reports.knows_all_requests(state, *member));
     (has_each_a_source && do_all_know_parts).then_some((span, cover.shares))
 }
 

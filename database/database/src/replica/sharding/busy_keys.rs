@@ -58,10 +58,11 @@ impl BusyKeys {
             return;
         }
         let view = state.store.view();
+        let prev_kv = false;
         for _ in 0..SAMPLES_PER_REPORT {
             let revision = after + 1 + self.draw(self.revision.abs_diff(after)) as Revision;
             // A sample can do without history that is damaged.
-            let Ok(page) = view.history(&KeyRange::all(), revision, false, ONE_REVISION) else { continue };
+            let Ok(page) = view.history(&KeyRange::all(), revision, prev_kv, ONE_REVISION) else { continue };
             let place = self.draw(page.events.len().max(1) as u64) as usize;
             if let Some(event) = page.events.get(place) {
                 let key = &event.kv.key;

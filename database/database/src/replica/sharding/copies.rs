@@ -49,7 +49,7 @@ pub(super) struct Copies {
     open: BTreeMap<u64, ShardCopy>,
     /// Whether the map has been searched for shards to copy since the last event that could allow
     /// another one. This saves a walk over the map at every message.
-    is_reviewed: bool,
+    has_searched_map: bool,
     /// The bytes that have arrived and are not paid for yet. Each tick pays off as many as the
     /// limit on the rate allows, and requests wait while a tick's worth is left.
     debt: u64,
@@ -125,7 +125,7 @@ impl Copies {
     /// Ends the copies that the map does not ask for. A split or merged shard continues from its
     /// cursors as a new copy.
     pub fn review<K: Kv>(&mut self, State { map, config, .. }: &State<K>) {
-        self.is_reviewed = false;
+        self.has_searched_map = false;
         self.open.retain(|_, copy| {
             let rank = map.rank(&copy.span.start);
             map.span(rank) == copy.span && map.shards[rank].names(config.me)
@@ -138,8 +138,8 @@ impl Copies {
     }
 
     /// Whether all copies that can begin now have begun.
-    pub fn is_reviewed(&self) -> bool {
-        self.is_reviewed
+    pub fn has_searched_map(&self) -> bool {
+        self.has_searched_map
     }
 
     /// Requests the next pages, and makes the member hold the shards that are complete. It stops
@@ -155,7 +155,7 @@ impl Copies {
                 return true;
             }
             // A copy that has ended has reset this flag, because another one may take its place.
-            if self.is_reviewed {
+            if self.has_searched_map {
                 return false;
             }
         }
@@ -174,7 +174,7 @@ impl Copies {
         for copy in self.open.values_mut() {
             copy.awaits_tick = false;
         }
-        self.is_reviewed = false;
+        self.has_searched_map = false;
     }
 
     /// Stores the page that has come for the copy with this `number`, or notes its source's
@@ -247,10 +247,10 @@ impl Copies {
 
     /// Begins to copy further shards. Those that count on this member as a replica come first.
     fn begin_copies<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls) {
-        if self.is_reviewed {
+        if self.has_searched_map {
             return;
         }
-        self.is_reviewed = true;
+        self.has_searched_map = true;
 
         let State { map, holdings, .. } = &base.state;
         let me = base.state.config.me;
@@ -412,7 +412,7 @@ impl Copies {
 
     fn end_copy(&mut self, number: u64) {
         self.open.remove(&number);
-        self.is_reviewed = false;
+        self.has_searched_map = false;
     }
 }
 

@@ -159,7 +159,7 @@ impl Sharding {
     pub fn link<K: Kv>(&mut self, base: &mut Base<K>, peer: NodeId, up: bool, out: &mut Output<Node>) {
         if up {
             base.reports.forget(peer);
-            let report = base.reports.own(&base.state, self.copies.progress());
+            let report = base.reports.next_report(&base.state, self.copies.progress());
             self.calls.send(&base.state.config, peer, ShardMessage::Report(report));
         } else {
             base.reports.note_down(peer);
@@ -236,17 +236,17 @@ impl Sharding {
 
     /// Whether the map may ask for a copy that has not begun.
     pub fn may_begin_copy(&self) -> bool {
-        !self.copies.is_reviewed()
+        !self.copies.has_searched_map()
     }
 
     /// Makes this member hold the abandoned shards, without keys, that it could not take up earlier
     /// because of damage. No entry may be applied before that has succeeded.
     pub fn prepare_batch<K: Kv>(&mut self, state: &mut State<K>) -> Result<(), Damaged> {
-        if state.owes_abandoned {
+        if state.must_hold_abandoned {
             self.copies.abandon(&Span::ALL);
             state.hold_abandoned();
         }
-        if state.owes_abandoned { Err(Damaged) } else { Ok(()) }
+        if state.must_hold_abandoned { Err(Damaged) } else { Ok(()) }
     }
 
     /// Reviews the copies if the entry at `index` has changed the map. This is called for the
@@ -275,7 +275,7 @@ impl Sharding {
         if !base.state.map.is_divided() {
             return;
         }
-        self.watches.sort(base, published);
+        self.watches.make_local_or_remote(base, published);
         // A leader judges removals by the map that it has when the entry is applied.
         base.reports.report_status(&base.state, out);
         out.done.extend(denied.into_iter().map(Done::Denied));
@@ -367,7 +367,7 @@ impl Sharding {
     /// Sends this member's report, and lets a leader change the map, when these are due.
     fn report<K: Kv>(&mut self, base: &mut Base<K>, is_log_large: bool, out: &mut Output<Node>) {
         let Base { state, reports, .. } = base;
-        let own = reports.own(state, self.copies.progress());
+        let own = reports.next_report(state, self.copies.progress());
         reports.tick(state);
         if reports.take_turn(state) {
             for peer in state.point.configuration.members().filter(|id| *id != state.config.me) {

@@ -249,7 +249,7 @@ fn signals<K: Kv>(base: &Base<K>) -> Signals {
 
     let members = state.point.configuration.members().filter(|id| !state.cluster.is_former(*id)).map(|id| {
         let load = reports.load_of(id);
-        let has_alarm = state.cluster.own.alarms.contains(&Alarm { member: id, kind: AlarmKind::NoSpace });
+        let has_alarm = state.cluster.status.alarms.contains(&Alarm { member: id, kind: AlarmKind::NoSpace });
         let signals = MemberSignals {
             condition: condition(id),
             is_learner: state.cluster.is_learner(id),

@@ -276,7 +276,7 @@ impl Reads {
         let Some(read) = self.open.get_mut(&number) else { return };
         let index = read.index;
         let mut requests = Vec::new();
-        let can_narrow = |rank| base.reports.are_sources_current(&base.state, rank);
+        let can_narrow = |rank| base.reports.do_sources_know_all_requests(&base.state, rank);
         for (position, scan) in read.scans.iter_mut().enumerate() {
             let due = scan.requests(read.revision, &base.state.map, can_narrow);
             requests.extend(due.into_iter().map(|request| (position, request)));
@@ -405,7 +405,7 @@ impl Reads {
             let fits_map = read.scans.iter_mut().all(|scan| scan.retry(&base.state.map));
             let lacks_leader = read.is_serializable && base.state.leader.is_none();
             // Without a leader, the replicas may never apply the entry at which the read has begun.
-            let is_too_new = lacks_leader && read_point(base, true).index < read.index;
+            let is_too_new = lacks_leader && read_point(base, read.is_serializable).index < read.index;
             let must_restart = has_caught_up || !fits_map || is_too_new;
             if !is_late && !must_restart {
                 self.advance(base, calls, number, out);

@@ -182,7 +182,8 @@ impl Scan {
 
     /// Takes the answer for a part that was read forward, up to `last` if more keys follow.
     pub fn take_narrowed(&mut self, number: usize, page: RangeResponse, last: Option<Bytes>) {
-        self.take_up_to(number, Some(page), last, false);
+        let is_backward = false;
+        self.take_up_to(number, Some(page), last, is_backward);
     }
 
     /// `last` is the key after which the part goes on, or `None` if it has no more keys.

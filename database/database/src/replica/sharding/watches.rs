@@ -211,7 +211,7 @@ impl Watches {
 
     /// Makes watches local if this member holds all their keys, and remote otherwise. The local
     /// ones have been given the events up to `published`.
-    pub fn sort<K: Kv>(&mut self, base: &mut Base<K>, published: Revision) {
+    pub fn make_local_or_remote<K: Kv>(&mut self, base: &mut Base<K>, published: Revision) {
         let revision = base.state.store.revision();
         self.note_unknown_changes(&mut base.hub, revision);
         base.hub.hold(base.state.holdings.held(), published, revision);
@@ -220,7 +220,7 @@ impl Watches {
     /// Begins fetches for the watches that are due, and asks for the next pages of open fetches.
     pub(super) fn fetch<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         let revision = base.state.store.revision();
-        self.sort(base, revision);
+        self.make_local_or_remote(base, revision);
         let mut due = base.hub.take_due();
         if self.plan_index != base.state.map.planned {
             // The ranks have changed, so all watches get new lanes.
@@ -483,16 +483,16 @@ fn divide<K: Kv>(
     request: &EventsRequest,
     failed: &BTreeSet<NodeId>,
 ) -> Vec<Part> {
-    // `shares` has the shards for which one member is asked, and `others` has the rest.
+    // `shares` has the shards for which one member is asked, and `unassigned` has the rest.
     let cover = if ranks.len() <= SEPARATE_SHARDS_MAX {
-        Cover { shares: BTreeMap::new(), others: ranks.to_vec() }
+        Cover { shares: BTreeMap::new(), unassigned: ranks.to_vec() }
     } else {
         let turn = base.state.point.index.0 / TURN_ENTRIES;
         base.reports.cover(&base.state, ranks.iter().copied(), failed, turn)
     };
 
     let shared = cover.shares.into_iter().map(|(member, ranks)| (Some(member), ranks));
-    let separate = cover.others.into_iter().map(|rank| (None, vec![rank]));
+    let separate = cover.unassigned.into_iter().map(|rank| (None, vec![rank]));
     let mut parts = Vec::new();
     for (member, ranks) in shared.chain(separate) {
         let mut left = &ranks[..];

@@ -20,7 +20,7 @@ use crate::{
 
 pub(in crate::replica) struct Cluster {
     /// The format level, the alarms and the comparison.
-    pub own: ClusterState,
+    pub status: ClusterState,
     /// Counts changes of the members: of the list, of attributes and of the configuration.
     pub members_changed: u64,
     /// What each member has published about itself. A member that is missing has not started yet.
@@ -30,15 +30,20 @@ pub(in crate::replica) struct Cluster {
 
 impl Default for Cluster {
     fn default() -> Self {
-        Cluster { own: ClusterState::default(), members_changed: 1, attributes: BTreeMap::new(), list: None }
+        Cluster {
+            status: ClusterState::default(),
+            members_changed: 1,
+            attributes: BTreeMap::new(),
+            list: None,
+        }
     }
 }
 
 impl Cluster {
     /// Reads all but the format level, which is stored with the position in the log.
     pub fn load<K: Kv>(&mut self, store: &Store<K>) -> Result<(), StoreError> {
-        let own = decode_stored(store.meta(META_CLUSTER)?, "alarms")?.unwrap_or_default();
-        self.own = ClusterState { level: self.own.level, ..own };
+        let stored = decode_stored(store.meta(META_CLUSTER)?, "alarms")?.unwrap_or_default();
+        self.status = ClusterState { level: self.status.level, ..stored };
         self.attributes = metadata::by_member(decode_stored(store.meta(META_MEMBERS)?, "members")?);
         self.list = decode_stored(store.meta(META_MEMBERSHIP)?, "listed members")?;
         self.members_changed += 1;
@@ -69,7 +74,7 @@ impl Cluster {
     }
 
     pub fn is_corrupt(&self, member: NodeId) -> bool {
-        self.own.alarms.contains(&Alarm { member, kind: AlarmKind::Corrupt })
+        self.status.alarms.contains(&Alarm { member, kind: AlarmKind::Corrupt })
     }
 
     pub fn publish<K: Kv>(&mut self, store: &mut Store<K>, attributes: Attributes) {
@@ -92,20 +97,20 @@ impl Cluster {
         // this applies only once no older program is left.
         if let (MembershipAction::Retain(id), Some(list)) = (&change.action, &mut self.list)
             && let Some(member) = change.founders.get(id)
-            && self.own.level >= Level::CALLERS
+            && self.status.level >= Level::CALLERS
         {
             list.readmit(*id, member.clone());
         }
 
         let has_started = |id| self.attributes.contains_key(&id);
         let list =
-            MemberList::changed(self.list(), index, change, self.own.level, learners_max, has_started)?;
+            MemberList::changed(self.list(), index, change, self.status.level, learners_max, has_started)?;
 
         // No member would lower the alarms of a removed member.
-        let alarms = self.own.alarms.len();
-        self.own.alarms.retain(|alarm| !list.is_former(alarm.member));
-        if self.own.alarms.len() < alarms {
-            store.set_meta(META_CLUSTER, Some(self.own.to_bytes()));
+        let alarms = self.status.alarms.len();
+        self.status.alarms.retain(|alarm| !list.is_former(alarm.member));
+        if self.status.alarms.len() < alarms {
+            store.set_meta(META_CLUSTER, Some(self.status.to_bytes()));
         }
         self.attributes.retain(|member, _| !list.is_former(*member));
         self.store_attributes(store);
@@ -133,9 +138,9 @@ impl Cluster {
         // The comparison that begins here, if the entry requests one.
         let now = || Comparison { at: point.index, revision, compacted, hashes: BTreeMap::new() };
         if let Some(change) = change {
-            self.own.change(change, origin, &point.configuration.voters, now);
+            self.status.change(change, origin, &point.configuration.voters, now);
         }
-        self.store_own(store);
+        self.store_status(store);
     }
 
     /// Adds the sums of the member `origin` to the comparison of a divided keyspace that the entry
@@ -149,27 +154,27 @@ impl Cluster {
     ) {
         let stored = expect_engine(store.meta(META_COMPARISON));
         if let Some(mut shards) = expect_engine(ShardComparison::decode_for(stored, at))
-            && let Some(comparison) = &mut self.own.comparison
+            && let Some(comparison) = &mut self.status.comparison
             && comparison.at == at
         {
             // The hash is a placeholder, which only shows that this member has answered.
             comparison.hashes.insert(origin, 0);
-            self.own.raise_corrupt(shards.add(origin, sums));
+            self.status.raise_corrupt(shards.add(origin, sums));
             store.set_meta(META_COMPARISON, Some(shards.to_bytes()));
-            self.store_own(store);
+            self.store_status(store);
         }
     }
 
     /// Stores the alarms and the comparison.
-    fn store_own<K: Kv>(&mut self, store: &mut Store<K>) {
+    fn store_status<K: Kv>(&mut self, store: &mut Store<K>) {
         // A removed member may raise its alarm again before it ends. Older programs keep that
         // alarm, and all replicas must have the same.
-        if self.own.level >= Level::CALLERS
+        if self.status.level >= Level::CALLERS
             && let Some(list) = &self.list
         {
-            self.own.alarms.retain(|alarm| !list.is_former(alarm.member));
+            self.status.alarms.retain(|alarm| !list.is_former(alarm.member));
         }
-        store.set_meta(META_CLUSTER, Some(self.own.to_bytes()));
+        store.set_meta(META_CLUSTER, Some(self.status.to_bytes()));
     }
 
     fn store_list<K: Kv>(&mut self, store: &mut Store<K>, list: MemberList) {

@@ -67,7 +67,7 @@ pub(super) struct State<K: Kv> {
     /// When an operator gives up a shard, its members clear it and then hold it as an empty one.
     /// This is set if damage has interrupted that. No entry is applied until
     /// [`State::hold_abandoned`] has succeeded.
-    pub owes_abandoned: bool,
+    pub must_hold_abandoned: bool,
     /// What the entries did that a crash would make this member apply again.
     pub outcomes: FirstOutcomes,
     pub tally: Tally,
@@ -102,7 +102,7 @@ impl<K: Kv> State<K> {
             was_emptied: false,
             lease_spans: LeaseSpans::default(),
             compacting: true,
-            owes_abandoned: false,
+            must_hold_abandoned: false,
             outcomes: FirstOutcomes::default(),
             tally: Tally::default(),
             boot: 0,
@@ -132,7 +132,7 @@ impl<K: Kv> State<K> {
                 return Err(StoreError::Engine(too_new("the store", level)));
             }
             self.point = point;
-            self.cluster.own.level = level;
+            self.cluster.status.level = level;
         }
         self.outcomes.forget_through(self.point.index);
 
@@ -167,7 +167,7 @@ impl<K: Kv> State<K> {
         if self.store.applied_index() < self.point.index.0 {
             self.store.skip(self.point.index.0);
         }
-        self.store.set_meta(META_POINT, Some(metadata::encode_point(&self.point, self.cluster.own.level)));
+        self.store.set_meta(META_POINT, Some(metadata::encode_point(&self.point, self.cluster.status.level)));
         self.store.set_meta(META_SESSIONS, Some(self.sessions.encode()));
     }
 
@@ -196,7 +196,7 @@ impl<K: Kv> State<K> {
     /// Reports to the node which configuration the list of members requires.
     pub fn report_list(&self, out: &mut Output<Node>) {
         let Some(list) = self.cluster.list() else { return };
-        if self.cluster.own.level >= Level::OBSERVERS {
+        if self.cluster.status.level >= Level::OBSERVERS {
             out.done(Done::Observers { version: list.version, observers: list.observers.clone() });
         }
         let mut configuration = list.configuration();

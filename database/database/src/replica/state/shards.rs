@@ -221,7 +221,7 @@ impl<K: Kv> State<K> {
     /// as applied, and a start calls it again. Damage can interrupt it too, and then the next entry
     /// waits until this has succeeded.
     pub fn hold_abandoned(&mut self) {
-        self.owes_abandoned = unless_damaged(self.try_hold_abandoned()).is_err();
+        self.must_hold_abandoned = unless_damaged(self.try_hold_abandoned()).is_err();
     }
 
     fn try_hold_abandoned(&mut self) -> Result<(), StoreError> {

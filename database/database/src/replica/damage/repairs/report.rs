@@ -58,18 +58,18 @@ impl<K: Kv> Repairs<K> {
         let is_last_copy = host.is_last_copy();
         let stalled_at = impairment.stalled.as_ref().map(|_| host.applied().next());
 
-        let has_sound_copy = replacement.is_fetching() || questions.sound_copy.is_in_sight(stalled_at);
+        let has_sound_copy = replacement.is_fetching() || questions.sound_copy_search.is_in_sight(stalled_at);
         // The tolerance stays `Strict` until a round of questions has been in vain.
         let is_given_up = impairment.tolerance != Tolerance::Strict && !has_sound_copy;
 
         let cannot_replace = !host.snapshot_has_keys() || replacement.is_futile();
         // The proof that the others can do without this directory must be for the entry that waits.
-        let may_recover = stalled_at.is_some() && questions.sound_copy.may_recover_at == stalled_at;
+        let may_recover = stalled_at.is_some() && questions.sound_copy_search.may_recover_at == stalled_at;
 
         // Damage in compacted history needs no remedy, because the sweep removes it. The exception
         // is history that a hold keeps from the sweep, and that no other member could give.
-        let is_held_in_vain = damage.awaits_hold && questions.in_vain.has_asked();
-        let ends_by_sweep = (damage.awaits_sweep || questions.awaits_sweep) && !is_held_in_vain;
+        let is_held_in_vain = damage.awaits_hold && questions.failed_questions.has_asked();
+        let ends_by_sweep = (damage.awaits_sweep || questions.is_rest_left_to_sweep) && !is_held_in_vain;
 
         DamageReport {
             is_unrepaired: is_given_up && (is_last_copy || !ends_by_sweep),

@@ -16,7 +16,7 @@ const STALLED_PAUSE_MAX: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(super) struct Retries {
     /// When the next round begins. `None` until the present one has nothing left to ask.
-    pub at: Option<Mono>,
+    next_round_at: Option<Mono>,
     /// The time between two rounds. It is zero until a round has been in vain.
     pub pause: Duration,
     /// When the pause began to grow, which was at the end of the first round in vain.
@@ -24,9 +24,22 @@ pub(super) struct Retries {
 }
 
 impl Retries {
+    pub fn is_next_round_planned(&self) -> bool {
+        self.next_round_at.is_some()
+    }
+
+    pub fn is_next_round_due(&self, now: Mono) -> bool {
+        self.next_round_at.is_some_and(|at| at <= now)
+    }
+
+    /// Drops the plan, because a round begins. The pause stays.
+    pub fn forget_next_round(&mut self) {
+        self.next_round_at = None;
+    }
+
     /// Forgets the planned round and the pause, after progress that makes waiting pointless.
     pub fn reset(&mut self) {
-        self.at = None;
+        self.next_round_at = None;
         self.pause = Duration::ZERO;
     }
 
@@ -47,8 +60,8 @@ impl Retries {
     pub fn plan(&mut self, now: Mono, is_stalled: bool) -> Mono {
         let pause = if is_stalled { self.pause.min(STALLED_PAUSE_MAX) } else { self.pause };
         let due = now + pause;
-        let at = self.at.map_or(due, |planned| planned.min(due));
-        self.at = Some(at);
+        let at = self.next_round_at.map_or(due, |planned| planned.min(due));
+        self.next_round_at = Some(at);
         at
     }
 }

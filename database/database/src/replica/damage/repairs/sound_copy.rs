@@ -13,7 +13,7 @@ use std::time::Duration;
 use synod_machine::NodeId;
 use synod_raft::Index;
 
-use super::in_vain::Round;
+use super::failed_questions::Round;
 use super::others::can_others_elect;
 use crate::flaws::DamageFlaw;
 use crate::repair::message::Standing;
@@ -21,7 +21,7 @@ use crate::replica::damage::host::{Coverage, Host};
 
 /// The search for a sound copy of this member's keys.
 #[derive(Default)]
-pub(super) struct SoundCopy {
+pub(super) struct SoundCopySearch {
     /// A sound member that has compacted what the waiting entry needs. The next step begins to
     /// fetch its snapshot.
     pub peer: Option<NodeId>,
@@ -43,7 +43,7 @@ struct SeemsSpare {
     since: Duration,
 }
 
-impl SoundCopy {
+impl SoundCopySearch {
     /// Whether there seems to be a sound copy for the entry that waits, if one does.
     pub fn is_in_sight(&self, stalled_at: Option<Index>) -> bool {
         self.peer.is_some() || self.seems_spare.is_some_and(|spare| Some(spare.entry) == stalled_at)

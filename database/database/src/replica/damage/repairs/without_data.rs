@@ -6,11 +6,11 @@
 //! 3. If it still waits, it is *stuck*. The replica looks for a sound copy, and refuses the entry
 //!    only if no other replica can apply it.
 //!
-//! A *round* asks the other members each question about the damage once, and `in_vain` keeps their
-//! responses. These decide the *tolerance*, which says what an operation does at lost data. With
-//! `Strict` it fails. With `Lenient` it goes on if its effect is that in a sound store. With
-//! `LastCopy` it also replaces keys that may be missing. With `Refusing` it is refused if it still
-//! depends on the data.
+//! A *round* asks the other members each question about the damage once, and `failed_questions`
+//! keeps their responses. These decide the *tolerance*, which says what an operation does at lost
+//! data. With `Strict` it fails. With `Lenient` it goes on if its effect is that in a sound store.
+//! With `LastCopy` it also replaces keys that may be missing. With `Refusing` it is refused if it
+//! still depends on the data.
 //!
 //! The members agree on a refusal through `stuck_at`, which each sends with its responses: the last
 //! entry at which it was stuck with no hope of the data. Unless a member decides alone, it refuses
@@ -53,7 +53,8 @@ impl Questions {
         applier: &mut impl Applier<H>,
         out: &mut Output<Node>,
     ) -> Mono {
-        let has_round_just_ended = self.retries.at.is_none();
+        // Each call ends by planning the next round, so only the first after a round finds none.
+        let has_round_just_ended = !self.retries.is_next_round_planned();
         if has_round_just_ended {
             self.retries.lengthen_pause(now);
         }
@@ -84,9 +85,9 @@ impl Questions {
 
     /// Decides how far sweeps and watches go on without the data.
     fn tolerate_loss(&mut self, host: &mut impl Host, is_last_copy: bool) {
-        let round = self.in_vain.round();
+        let round = self.failed_questions.round();
         let damage = host.store().damage();
-        self.awaits_sweep = damage.awaits_sweep || (damage.has_compacted_gap && round.is_empty());
+        self.is_rest_left_to_sweep = damage.awaits_sweep || (damage.has_compacted_gap && round.is_empty());
 
         // A member that is ahead proves no loss: it may have compacted the data, and then this one
         // is about to compact it too.
@@ -128,7 +129,7 @@ impl Questions {
     /// which its event then lacks. A member that is only cut off from the others waits instead.
     /// With shards all must answer, since any silent member may be the one that has the value.
     fn has_heard_enough(&self, host: &impl Host) -> bool {
-        let round = self.in_vain.round();
+        let round = self.failed_questions.round();
         if !round.has_silence() {
             return true;
         }
@@ -161,12 +162,12 @@ impl Questions {
         // The others learn of `stuck_at` from this member's responses. They must all have got past
         // its former value before that is replaced.
         let has_passed_former = |_, peer: Standing| peer.applied >= self.stuck_at;
-        if is_final && self.in_vain.round().all_say(has_passed_former) {
+        if is_final && self.failed_questions.round().all_say(has_passed_former) {
             self.stuck_at = entry.index;
         }
 
         if has_round_just_ended {
-            self.sound_copy.look_for(host, self.in_vain.round(), entry.index);
+            self.sound_copy_search.look_for(host, self.failed_questions.round(), entry.index);
         }
 
         let is_refused_alone = is_first_time && entry.is_decided_alone;
@@ -181,7 +182,7 @@ impl Questions {
 
     /// Whether all members have said that they lack the data, and this store cannot regain it.
     fn is_loss_final(&self, host: &impl Host) -> bool {
-        let round = self.in_vain.round();
+        let round = self.failed_questions.round();
         let store = host.store();
         let has_heard_all = !round.is_empty() && !round.has_silence();
         has_heard_all && !store.damage().has_gaps && !store.may_regain_values()
@@ -189,7 +190,7 @@ impl Questions {
 
     /// Whether this member and all others that apply an entry say that they are stuck at it.
     fn are_all_stuck_at(&self, entry: &WaitingEntry) -> bool {
-        let round = self.in_vain.round();
+        let round = self.failed_questions.round();
         // A member that was removed since is not asked, and may have applied the entry.
         let were_all_asked = entry.appliers.iter().all(|id| round.has_asked(*id));
         let cannot_apply = |id, peer: Standing| peer.stuck_at == entry.index || !entry.appliers.contains(&id);

@@ -35,7 +35,7 @@ const DAMAGED_REFUSAL_MIN: Duration = Duration::from_secs(30);
 pub(super) type Responses = BTreeMap<NodeId, Option<Response>>;
 
 #[derive(Default)]
-pub(super) struct InVain {
+pub(super) struct FailedQuestions {
     round: Round,
     /// Since when every member has refused a question about held history, by the question's *name*,
     /// which is its hash. A refusal says nothing about another question, not even about the rest of
@@ -61,7 +61,7 @@ struct Statement {
     standing: Option<Standing>,
 }
 
-impl InVain {
+impl FailedQuestions {
     pub fn round(&self) -> &Round {
         &self.round
     }
