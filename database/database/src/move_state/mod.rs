@@ -54,6 +54,9 @@ pub(crate) const GUESSED_TTL: i64 = 60;
 /// two election timeouts, and a change of either cluster's leader may cost one or two.
 pub(crate) const MISSED_ROUNDS_MAX: u32 = 5;
 
+/// A time, in seconds since 1970.
+type UnixSeconds = u64;
+
 /// The phase of a move.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Phase {
@@ -170,7 +173,7 @@ pub(crate) struct Rounds {
     pub missed: u32,
     /// The value of [`MoveState::complete`] after the last counted round. 0.1.4 counts none, so a
     /// difference shows that it has applied rounds.
-    pub last: Option<(u64, Duration)>,
+    pub last: Option<(UnixSeconds, Duration)>,
 }
 
 impl Proofs {
@@ -224,12 +227,12 @@ pub struct MoveState {
     /// The revision at which the hashes of both clusters were last equal, and the time of that in
     /// seconds since 1970. `None` before the first comparison, and whenever the clusters may
     /// differ.
-    pub equal: Option<(Revision, u64)>,
+    pub equal: Option<(Revision, UnixSeconds)>,
     /// Whether the source is a Synod that keeps its clients, the *primary*.
     pub is_standby: bool,
     /// The last time up to which a standby is known to have all changes of its primary, in seconds
     /// since 1970, and how long after that time it had them.
-    pub complete: Option<(u64, Duration)>,
+    pub complete: Option<(UnixSeconds, Duration)>,
     /// The last revision before a forced switch. The other cluster may have had later ones.
     pub forced_at: Option<Revision>,
     /// The fences of this cluster's standbys, by their ids. At most one is raised.
@@ -270,7 +273,7 @@ pub(crate) enum Step {
     /// Records the source's id and term. The recorded term does not go down.
     Identify { cluster_id: u64, term: u64 },
     /// See [`MoveState::equal`].
-    Equal { revision: Revision, at: u64 },
+    Equal { revision: Revision, at: UnixSeconds },
     /// The source has changed by itself while this cluster leads.
     Unequal,
     /// Shows a text to the operator. An empty text removes the note.
@@ -285,9 +288,9 @@ pub(crate) enum Step {
     /// can tell, because the entries of an earlier leader may still arrive.
     Overtaken { compacted: Revision },
     /// See [`MoveState::complete`].
-    Complete(u64, Duration),
-    /// A standby raises (`true`) or lifts its fence.
-    Fence(bool),
+    Complete { at: UnixSeconds, lag: Duration },
+    /// A standby raises or lifts its fence.
+    Fence { is_raised: bool },
     /// A standby that already leads puts its own fence in place of one that an operator has raised.
     TakeFence,
     /// While this cluster leads, it retains the history from this revision on, which the source
@@ -366,8 +369,8 @@ variants!(Step {
     10 => Enter(phase, reason),
     11 => Unequal,
     12 => Overtaken { compacted },
-    13 => Complete(at, lag),
-    14 => Fence(is_raised),
+    13 => Complete { at, lag },
+    14 => Fence { is_raised },
     15 => Force { skipped },
     16 => ForceStale { skipped },
     18 => Replace { cluster_id, term },
@@ -405,7 +408,7 @@ impl MoveState {
     }
 
     /// Ends a round of a standby's leader with the copy at `revision`. See [`MoveState::complete`].
-    pub(crate) fn end_round(&mut self, at: u64, lag: Duration, revision: Revision) {
+    pub(crate) fn end_round(&mut self, at: UnixSeconds, lag: Duration, revision: Revision) {
         self.complete = Some((at, lag));
         let rounds = &mut self.proofs.rounds;
         rounds.last = self.complete;
@@ -512,7 +515,7 @@ impl MoveState {
         let known = self.fences.get(&id).copied();
         let raised = Some(Fence { epoch, is_raised: true });
         match *step {
-            Step::Fence(is_raised) => {
+            Step::Fence { is_raised } => {
                 known <= Some(Fence { epoch, is_raised }) && self.fenced_by().is_none_or(|other| other == id)
             }
             Step::TakeFence => known <= raised && self.is_fenced_by_hand(),
@@ -545,9 +548,9 @@ impl MoveState {
             | Step::Equal { .. }
             | Step::Unequal
             | Step::Note { .. } => phase != Finished,
-            Step::Complete(..) => phase.source_leads(),
+            Step::Complete { .. } => phase.source_leads(),
             // These are requests to a primary, and never steps of a cluster's own move.
-            Step::Fence(_) | Step::TakeFence => false,
+            Step::Fence { .. } | Step::TakeFence => false,
             Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) => false,
             // A lapse concerns no move of this cluster, and so has no epoch.
             Step::Lapse { .. } => return true,
@@ -642,8 +645,10 @@ impl MoveChange {
 
     /// Whether it may change the phase or a fence, after which the times of leases begin anew.
     pub(crate) fn enters_phase(&self) -> bool {
-        matches!(self.step, Step::Enter(..) | Step::Overtaken { .. } | Step::FallBehind(_) | Step::Fence(_))
-            || self.skips_revisions()
+        matches!(
+            self.step,
+            Step::Enter(..) | Step::Overtaken { .. } | Step::FallBehind(_) | Step::Fence { .. }
+        ) || self.skips_revisions()
     }
 
     pub(crate) fn skips_revisions(&self) -> bool {
@@ -704,9 +709,9 @@ impl fmt::Debug for MoveChange {
             Step::Refuse(_) => f.write_str("refuse the order"),
             Step::Enter(phase, _) => write!(f, "enter the phase {phase}"),
             Step::Overtaken { compacted } => write!(f, "give up a copy before revision {compacted}"),
-            Step::Complete(..) => f.write_str("the copy is complete"),
-            Step::Fence(true) => f.write_str("raise a fence"),
-            Step::Fence(false) => f.write_str("lift a fence"),
+            Step::Complete { .. } => f.write_str("the copy is complete"),
+            Step::Fence { is_raised: true } => f.write_str("raise a fence"),
+            Step::Fence { is_raised: false } => f.write_str("lift a fence"),
             Step::TakeFence => f.write_str("replace a fence by hand"),
             Step::Force { .. } | Step::ForceStale { .. } => f.write_str("lead by force"),
             Step::Witness { revision, .. } => write!(f, "leave a witness of revision {revision}"),

@@ -26,7 +26,7 @@ use super::feed::{bytes_of, fill_batch};
 use super::host::{Changes as _, Host, MoveError, Snapshot, Source, SourceStatus, Spool, race};
 use super::leader::{LONG_REST_FACTOR, Leader};
 use super::operations::by_revision;
-use super::upkeep::lease_steps;
+use super::upkeep::{IfUnknown, lease_steps};
 use crate::auth::auth_of;
 use crate::held_keys_of;
 use crate::move_state::{MoveState, Phase, Step, UNKNOWN_TTL};
@@ -104,7 +104,7 @@ pub(super) async fn run(host: &impl Host) {
         loop {
             host.until(|it| it.state.phase != Phase::Idle).await;
             let leader = leader();
-            let result = leader.sparingly("users", leader.follow_users(false)).await;
+            let result = leader.sparingly("users", leader.follow_users(IfUnknown::Skip)).await;
             leader.report("users", result).await;
             host.sleep(unit).await;
         }
@@ -181,7 +181,7 @@ impl<H: Host> Leader<'_, H> {
             self.source_revision().await?;
             let is_long_ago = |at: Mono| self.host.now().since(at) > self.host.config().unit * WATCH_UNITS;
             if attempts.watched_at.is_none_or(is_long_ago) {
-                self.look_for_other_history().await?;
+                self.check_source_shows_no_other_history().await?;
                 attempts.watched_at = Some(self.host.now());
             }
             let text = format!(
@@ -197,7 +197,7 @@ impl<H: Host> Leader<'_, H> {
         }
 
         // The old copy may be given up only if the source is known to have all that it has.
-        self.check_copy_is_spare().await?;
+        self.check_copy_may_be_given_up().await?;
         // The old copy is saved before the download, so that a failure spares the source a
         // snapshot.
         self.save_copy().await?;
@@ -240,7 +240,7 @@ impl<H: Host> Leader<'_, H> {
     async fn copy_snapshot(&mut self, origin: Origin) -> Result<(), MoveError> {
         let mut snapshot = self.source().snapshot().await?;
         // The source may have been replaced meanwhile.
-        self.check_copy_is_spare().await?;
+        self.check_copy_may_be_given_up().await?;
         let own = self.progress()?;
         let compacted = snapshot.compacted;
         if own.state.phase == Phase::Stale {

@@ -85,7 +85,7 @@ impl<H: Host> Leader<'_, H> {
     async fn give_up_overtaken(&self, compacted: Revision) -> Result<(), MoveError> {
         let checked = async {
             self.check_not_bumped(compacted)?;
-            self.check_copy_is_spare().await?;
+            self.check_copy_may_be_given_up().await?;
             self.check_whole_source().await
         };
         if let Err(error) = checked.await {
@@ -129,7 +129,7 @@ impl<H: Host> Leader<'_, H> {
                     && self.progress()?.compacted == newest
                     && !self.source().is_compacted(newest).await? =>
             {
-                self.check_copy_is_spare().await?;
+                self.check_copy_may_be_given_up().await?;
                 self.follow_from(compacted, WatchStart::AfterCopy, patience).await
             }
             result => result,
@@ -144,7 +144,7 @@ impl<H: Host> Leader<'_, H> {
         patience: u32,
     ) -> Result<Stalled, MoveError> {
         let mut watch = self.source().watch(first).await?;
-        self.check_witness().await?;
+        self.check_witness_not_lost().await?;
 
         // The note of an earlier error is cleared only after a moment. Otherwise it would come and
         // go while each new watch is refused at once.

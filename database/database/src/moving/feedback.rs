@@ -30,7 +30,7 @@ use synod_storage::mvcc::{
 use super::feed::bytes_of;
 use super::host::{Host, MoveError, Progress, Source as _, SourceStatus, propose, race, recent_progress};
 use super::kept_history;
-use super::leader::Leader;
+use super::leader::{Leader, Leases};
 use super::operations::{by_revision, is_large, mirror_step, operation_of, requests_for};
 use super::upkeep::{LEASE_REQUESTS_MAX, fence, lease_steps};
 use super::window::Window;
@@ -225,7 +225,7 @@ impl<'l, H: Host> Feedback<'l, H> {
             // Leases and the hold on history are brought up to date only once in a unit.
             let is_upkeep_due = host.now().since(self.leases_set_at) >= host.config().unit;
             let round = async {
-                self.round(is_upkeep_due).await?;
+                self.round(if is_upkeep_due { Leases::Included } else { Leases::Omitted }).await?;
                 if is_upkeep_due {
                     self.leader.hold_way_back(self.revision).await?;
                 }
@@ -246,9 +246,9 @@ impl<'l, H: Host> Feedback<'l, H> {
         }
     }
 
-    /// Gives the source the revisions that this member has now, and its leases if `with_leases`.
+    /// Gives the source the revisions that this member has now, and its leases if they are included.
     /// etcd gets the compaction in each round, and a primary together with the leases.
-    pub async fn round(&mut self, with_leases: bool) -> Result<(), MoveError> {
+    pub async fn round(&mut self, leases: Leases) -> Result<(), MoveError> {
         let host = self.leader.host;
         let mut view = host.view()?;
         while self.revision < view.revision() {
@@ -260,7 +260,7 @@ impl<'l, H: Host> Feedback<'l, H> {
             } else if let Some(epoch) = self.fenced_in {
                 let step = |changes| mirror_step(changes, is_large(changes).then_some(&*view));
                 let steps = Vec::from_iter(by_revision(&changes).into_iter().map(step));
-                self.leader.exchange(epoch, &steps, false).await?;
+                self.leader.exchange(epoch, &steps, Leases::Omitted).await?;
                 self.revision = changes[changes.len() - 1].kv.mod_revision;
             } else {
                 self.send(&view, &changes).await?;
@@ -268,20 +268,20 @@ impl<'l, H: Host> Feedback<'l, H> {
         }
 
         match self.fenced_in {
-            Some(epoch) if with_leases => self.settle_primary(epoch, &view).await,
+            Some(epoch) if leases == Leases::Included => self.settle_primary(epoch, &view).await,
             Some(_) => Ok(()),
-            None => self.settle_etcd(&view, with_leases).await,
+            None => self.settle_etcd(&view, leases).await,
         }
     }
 
-    /// Gives etcd the compaction of a view whose keys it already has, and the leases if
-    /// `with_leases`.
-    async fn settle_etcd(&mut self, view: &View<H::Reader>, with_leases: bool) -> Result<(), MoveError> {
+    /// Gives etcd the compaction of a view whose keys it already has, and the leases if they are
+    /// included.
+    async fn settle_etcd(&mut self, view: &View<H::Reader>, leases: Leases) -> Result<(), MoveError> {
         if view.compacted() > self.compacted {
             self.compacted = view.compacted();
             self.execute_all(vec![Operation::Compact { revision: self.compacted }]).await?;
         }
-        if with_leases {
+        if leases == Leases::Included {
             self.leases_set_at = self.leader.host.now();
             let own: BTreeMap<_, _> = view.leases()?.into_iter().collect();
             // Both clusters have the same keys now, so the leases that have ended here have no keys
@@ -296,7 +296,8 @@ impl<'l, H: Host> Feedback<'l, H> {
 
     /// Gives a primary all that it lacks, after this cluster has stopped its changes in `epoch`.
     pub async fn complete_primary(&mut self, epoch: u32) -> Result<(), MoveError> {
-        let primary = self.leader.exchange(epoch, &[Step::Fence(true)], true).await?;
+        let primary =
+            self.leader.exchange(epoch, &[Step::Fence { is_raised: true }], Leases::Included).await?;
         self.leases = primary.leases;
         self.compacted = primary.compacted;
         self.fenced_in = Some(epoch);
@@ -305,7 +306,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         let leases = self.leader.own_leases()?;
         // The last revisions may name leases that have ended since, so one round may not do.
         while self.revision < own.revision || self.compacted < own.compacted || self.leases != leases {
-            self.round(true).await?;
+            self.round(Leases::Included).await?;
         }
         Ok(())
     }
@@ -319,7 +320,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         }
         steps.extend(lease_steps(&self.leases, &view.leases()?.into_iter().collect()));
 
-        let primary = self.leader.exchange(epoch, &steps, true).await?;
+        let primary = self.leader.exchange(epoch, &steps, Leases::Included).await?;
         if primary.fence != Some(Fence { epoch, is_raised: true }) {
             return Err(MoveError::Unavailable("the primary has lost its fence".to_owned()));
         }
@@ -493,7 +494,8 @@ pub(super) fn history<S: Reader>(
         return Err(compacted_error(from));
     }
     let limits = HistoryLimits { events_max, ..HistoryLimits::default() };
-    let page = view.history(&KeyRange::all(), from, false, limits)?;
+    let prev_kv = false;
+    let page = view.history(&KeyRange::all(), from, prev_kv, limits)?;
     let changes = page.events.into_iter().map(|event| KeyChange {
         kv: event.kv,
         sub_revision: 0,

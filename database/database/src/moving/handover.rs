@@ -24,7 +24,7 @@ use synod_storage::mvcc::{LeaseId, Operation};
 
 use super::feedback::Feedback;
 use super::host::{Host, MoveError, MoveFlaw, Source as _, propose, race, within};
-use super::leader::Leader;
+use super::leader::{Leader, Leases};
 use super::standby::is_fence_by_hand;
 use super::upkeep::{REREAD_LEASES_MAX, Urgency, fence};
 use crate::move_state::{Order, Phase, Step};
@@ -385,7 +385,7 @@ impl<H: Host> Leader<'_, H> {
             && state.order.is_some()
         {
             let round_began = host.now();
-            feedback.round(true).await?;
+            feedback.round(Leases::Included).await?;
             let took = host.now().since(round_began);
             let has_stopped_shrinking = took >= last_round;
             if has_stopped_shrinking && took < host.config().unit {
@@ -407,7 +407,7 @@ impl<H: Host> Leader<'_, H> {
         let unconfirmed = feedback.revision;
         let ordered_at = host.now();
         loop {
-            feedback.round(false).await?;
+            feedback.round(Leases::Omitted).await?;
             let may_repeat = host.now().since(ordered_at) < host.config().unit * RETRY_UNITS;
             match feedback.during(self.prove_equality()).await? {
                 Ok(hash) if hash.revision >= unconfirmed => return Ok(()),
@@ -427,7 +427,7 @@ impl<H: Host> Leader<'_, H> {
             return self.enter(epoch, Phase::Following).await.map(drop);
         }
 
-        feedback.round(true).await?;
+        feedback.round(Leases::Included).await?;
         // Clients were promised the full time by their last renewals here.
         let theirs = if self.has(MoveFlaw::ReturnWithoutRenewals) {
             feedback.leases
@@ -457,7 +457,7 @@ impl<H: Host> Leader<'_, H> {
     async fn finish(&self) -> Result<(), MoveError> {
         let state = self.progress()?.state;
         let fenced = if state.is_standby {
-            self.exchange(state.epoch, &[Step::Fence(true)], false).await.map(drop)
+            self.exchange(state.epoch, &[Step::Fence { is_raised: true }], Leases::Omitted).await.map(drop)
         } else {
             self.source().set_fence(fence(&state, state.epoch), true).await
         };

@@ -21,6 +21,13 @@ const REST_FACTOR: u32 = 4;
 /// The multiple after a failure that only an operator can end.
 pub(super) const LONG_REST_FACTOR: u32 = 50;
 
+/// Whether a request to a primary, or a round that feeds the source, also deals with the leases.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Leases {
+    Included,
+    Omitted,
+}
+
 /// A member that takes itself for the leader. If it is wrong, its proposals still do no harm.
 pub(super) struct Leader<'h, H> {
     pub host: &'h H,

@@ -77,6 +77,7 @@ pub use self::kept_history::{Hold, Room};
 use self::leader::Leader;
 pub use self::primary::{FENCED, history_hash};
 pub use self::saved_copy::tend_saved_copy;
+use self::upkeep::IfUnknown;
 pub use self::upkeep::{FENCE_BY_HAND, is_fence};
 use crate::move_state::{Phase, RIVAL_TOPIC};
 
@@ -128,7 +129,8 @@ async fn run_following_tasks<H: Host>(leader: &Leader<'_, H>, unit: Duration) {
     let status = leader.repeat("status", unit, || leader.follow_status());
     let feed = leader.repeat("feed", unit / 10, || leader.feed());
     let leases = leader.repeat("leases", unit * 2, || leader.follow_leases_and_compactions());
-    let users = leader.repeat("users", unit, || leader.sparingly("users", leader.follow_users(false)));
+    let users =
+        leader.repeat("users", unit, || leader.sparingly("users", leader.follow_users(IfUnknown::Skip)));
     let orders = leader.repeat("order", unit / 10, || leader.switch_on_order());
     let pace = leader.repeat("pace", unit, || leader.keep_pace());
     join3(feed, pace, join5(status, leases, users, compare, orders)).await;

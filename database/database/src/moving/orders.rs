@@ -152,7 +152,7 @@ pub async fn fence(host: &impl Host) -> Result<(), MoveError> {
         return obstacle("a cluster with shards cannot be fenced; stop its members instead");
     }
 
-    let steps = [Step::Fence(true)];
+    let steps = [Step::Fence { is_raised: true }];
     // The fence is entered as if a standby with a random id had raised it.
     let changes = changes_of(Some(host.entropy() as u32), Fence::BY_HAND.epoch, &steps);
     match check_replies(&steps, host.propose(changes).await) {

@@ -11,6 +11,15 @@
 //! before that watch shows another history. So they are read first, and taken only after a new
 //! watch has shown the same changes in the copy's last revision. A deletion has no limit of size,
 //! so of a large one a sample is compared instead. A *unit* of time is one election timeout.
+//!
+//! Four checks protect the copy. The last two are in `witness.rs`.
+//!
+//! | check | it fails if |
+//! |---|---|
+//! | `check_source_shows_no_other_history` | a new watch fails, or shows another history |
+//! | `check_source_shows_same_history` | that is so, or the watch withholds its changes |
+//! | `check_witness_not_lost` | a primary lacks the noted witness; both above include this |
+//! | `check_copy_may_be_given_up` | the source has parted, or a primary cannot prove its history |
 
 use std::collections::BTreeMap;
 
@@ -136,7 +145,7 @@ impl<H: Host> Leader<'_, H> {
 
     /// Fails unless a new watch shows the same history, as far as the source can still show it.
     /// What was read from the source before may then be taken.
-    pub async fn confirm_same_history(&self) -> Result<(), MoveError> {
+    pub async fn check_source_shows_same_history(&self) -> Result<(), MoveError> {
         if self.inquire().await? == Inquiry::Unanswered {
             return Err(MoveError::Unavailable(format!(
                 "a new watch of {} sends nothing, so it may have another history than the copy",
@@ -148,7 +157,7 @@ impl<H: Host> Leader<'_, H> {
 
     /// Fails if a new watch fails or shows another history. A silent one passes, because the source
     /// may need long for a copy that is far behind.
-    pub async fn look_for_other_history(&self) -> Result<(), MoveError> {
+    pub async fn check_source_shows_no_other_history(&self) -> Result<(), MoveError> {
         self.inquire().await.map(drop)
     }
 
@@ -159,12 +168,12 @@ impl<H: Host> Leader<'_, H> {
         let revision = self.progress()?.revision;
         if revision <= 1 {
             // Every history begins with revision 1, which has no changes to compare.
-            self.check_witness().await?;
+            self.check_witness_not_lost().await?;
             self.check_not_parted()?;
             return Ok(Inquiry::Answered);
         }
         if self.has_same_large_deletion(revision).await? {
-            self.check_witness().await?;
+            self.check_witness_not_lost().await?;
             return Ok(Inquiry::Answered);
         }
         self.compare_with_new_watch(revision, source_revision).await
@@ -179,7 +188,7 @@ impl<H: Host> Leader<'_, H> {
         // etcd may omit the deletions at its compacted revision, and then has nothing to send.
         let may_be_silent = source_revision <= revision && self.source().is_compacted(revision - 1).await?;
         let mut watch = self.source().watch(revision).await?;
-        self.check_witness().await?;
+        self.check_witness_not_lost().await?;
 
         let units = if may_be_silent { 1 } else { WATCH_SILENCE_UNITS };
         let mut first = self.first_changes(&mut watch, units).await;

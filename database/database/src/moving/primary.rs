@@ -103,8 +103,8 @@ impl Exchange {
         if state.is_fenced_by_hand() && self.steps != [Step::TakeFence.to_bytes()] {
             // Only a standby that leads counts as a sign of life here. One that merely follows is
             // no reason to keep a fence by hand.
-            let leads =
-                self.epoch == SIGN_OF_LIFE_EPOCH || self.steps.contains(&Step::Fence(true).to_bytes());
+            let leads = self.epoch == SIGN_OF_LIFE_EPOCH
+                || self.steps.contains(&Step::Fence { is_raised: true }.to_bytes());
             if leads && state.refusal == AWAITS_SIGN_OF_LIFE {
                 // A failure is ignored, because the standby's next request repeats this.
                 propose(note_sign_of_life(&state)).await;
@@ -146,10 +146,10 @@ impl Exchange {
         newest: Revision,
     ) -> bool {
         match step {
-            Step::Fence(true) => {
+            Step::Fence { is_raised: true } => {
                 state.fences.get(&self.id) != Some(&Fence { epoch: self.epoch, is_raised: true })
             }
-            Step::Fence(false) => state.fenced_by() == Some(self.id),
+            Step::Fence { is_raised: false } => state.fenced_by() == Some(self.id),
             &Step::Witness { revision, least, holds_history } => {
                 // A first witness comes without `least`, and so needs no earlier one.
                 let has_earlier_witness =

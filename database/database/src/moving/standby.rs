@@ -5,7 +5,7 @@
 //! *epoch*, which rises with each new phase. A leader raises the fence again in the present epoch
 //! before it feeds its changes to the primary, which stops the requests of all earlier epochs.
 //!
-//! The steps `Fence(true)` and `TakeFence` both fence the primary. The second is for a primary that
+//! The steps `Fence` and `TakeFence` can both fence the primary. The second is for a primary that
 //! an operator has fenced *by hand*: it puts the standby's own fence in that one's place.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use futures_util::future::{try_join, try_join3};
 use synod_storage::mvcc::{LeaseId, Revision};
 
 use super::host::{Exchange, Host, MoveError, Primary, Source as _, changes_of};
-use super::leader::Leader;
+use super::leader::{Leader, Leases};
 use super::primary::FENCED_BY_HAND;
 use crate::codec::Codec as _;
 use crate::move_state::{Fence, Step};
@@ -28,14 +28,9 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// Sends steps to the primary, in as many requests as they need, and returns the last answer.
-    /// With `wants_leases`, that answer has the primary's leases.
-    pub async fn exchange(
-        &self,
-        epoch: u32,
-        steps: &[Step],
-        wants_leases: bool,
-    ) -> Result<Primary, MoveError> {
-        self.exchange_as(self.progress()?.state.id, epoch, steps, wants_leases).await
+    /// `leases` says whether that answer includes the primary's leases.
+    pub async fn exchange(&self, epoch: u32, steps: &[Step], leases: Leases) -> Result<Primary, MoveError> {
+        self.exchange_as(self.progress()?.state.id, epoch, steps, leases).await
     }
 
     /// As [`Leader::exchange`], under the id that the move has or is going to have.
@@ -44,7 +39,7 @@ impl<H: Host> Leader<'_, H> {
         id: u32,
         epoch: u32,
         steps: &[Step],
-        wants_leases: bool,
+        leases: Leases,
     ) -> Result<Primary, MoveError> {
         let mut steps = steps.iter().map(Step::to_bytes).peekable();
         loop {
@@ -56,7 +51,7 @@ impl<H: Host> Leader<'_, H> {
                 request.steps.push(step);
             }
             let is_last = steps.peek().is_none();
-            request.wants_leases = wants_leases && is_last;
+            request.wants_leases = leases == Leases::Included && is_last;
 
             let primary = self.source().exchange(request).await?;
             if primary.fence == Some(Fence::OVERRULED) {
@@ -74,7 +69,7 @@ impl<H: Host> Leader<'_, H> {
         if !self.host.progress().state.is_fenced() {
             // No epoch is later than `u32::MAX`, so no late step lifts this fence. A failure is
             // ignored, because the next exchange repeats it.
-            self.host.propose(changes_of(Some(id), u32::MAX, &[Step::Fence(true)])).await;
+            self.host.propose(changes_of(Some(id), u32::MAX, &[Step::Fence { is_raised: true }])).await;
         }
         MoveError::Obstacle(
             "the primary leads by force, and may lack changes of this cluster. Save what you need with \
@@ -91,7 +86,7 @@ impl<H: Host> Leader<'_, H> {
         let began_unix_seconds = self.host.unix_seconds();
         // `lag` is the time until the copy has the revision that the primary answers.
         let reached = async {
-            let primary = self.exchange(epoch, &[], true).await?;
+            let primary = self.exchange(epoch, &[], Leases::Included).await?;
             self.check_not_behind(primary.revision, own.revision)?;
             self.reach(primary.revision).await?;
             Ok((primary, self.host.now().since(began)))
@@ -102,19 +97,19 @@ impl<H: Host> Leader<'_, H> {
         if has_compacted || primary.leases != own.leases {
             // The witness is not proof enough. An old copy of the primary's disks has it too, if
             // that lacks only later changes.
-            self.confirm_same_history().await?;
+            self.check_source_shows_same_history().await?;
         }
         self.adopt_leases(epoch, &own, primary.leases).await?;
         if has_compacted {
             self.compact(primary.compacted).await?;
         }
-        self.commit(&[Step::Complete(began_unix_seconds, lag)]).await
+        self.commit(&[Step::Complete { at: began_unix_seconds, lag }]).await
     }
 
     /// Fences the primary, and takes its last changes.
     pub async fn take_over_from_primary(&self, epoch: u32) -> Result<(), MoveError> {
-        let leases = self.exchange(epoch, &[Step::Fence(true)], true).await?.leases;
-        let checks = try_join3(self.catch_up(), self.check_witness(), self.have_users_changed());
+        let leases = self.exchange(epoch, &[Step::Fence { is_raised: true }], Leases::Included).await?.leases;
+        let checks = try_join3(self.catch_up(), self.check_witness_not_lost(), self.have_users_changed());
         let ((), (), have_users_changed) = checks.await?;
         if have_users_changed == Some(true) {
             return Err(MoveError::Unavailable(
@@ -130,8 +125,10 @@ impl<H: Host> Leader<'_, H> {
         &self,
         epoch: u32,
     ) -> Result<(Revision, BTreeMap<LeaseId, i64>), MoveError> {
-        let primary = match self.exchange(epoch, &[Step::Fence(true)], true).await {
-            Err(error) if is_fence_by_hand(&error) => self.exchange(epoch, &[Step::TakeFence], true).await?,
+        let primary = match self.exchange(epoch, &[Step::Fence { is_raised: true }], Leases::Included).await {
+            Err(error) if is_fence_by_hand(&error) => {
+                self.exchange(epoch, &[Step::TakeFence], Leases::Included).await?
+            }
             answer => answer?,
         };
         self.check_origin(&primary).await?;
@@ -197,7 +194,7 @@ impl<H: Host> Leader<'_, H> {
             let is_fenced = match self.source().revision().await {
                 // A successor of this cluster may have taken the primary's address and id.
                 Ok(revision) if revision >= first_own => return,
-                Ok(_) => try_step(Step::Fence(true)).await,
+                Ok(_) => try_step(Step::Fence { is_raised: true }).await,
                 Err(error) if is_fence_by_hand(&error) => try_step(Step::TakeFence).await,
                 Err(_) => false,
             };

@@ -18,7 +18,7 @@ use futures_util::future::try_join_all;
 use synod_storage::mvcc::{KeyRange, LeaseId, Operation, RangeRequest, Revision};
 
 use super::host::{Host, MoveError, Source as _, SourceHash, SourceStatus, propose, race};
-use super::leader::{LONG_REST_FACTOR, Leader};
+use super::leader::{LONG_REST_FACTOR, Leader, Leases};
 use crate::auth::auth_version_of;
 use crate::move_state::{MoveState, Phase, Step, UNKNOWN_TTL};
 
@@ -53,6 +53,13 @@ enum Times {
 pub(super) enum Urgency {
     Routine,
     Ordered,
+}
+
+/// What is done about the users of a source that does not tell whether they have changed.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum IfUnknown {
+    Download,
+    Skip,
 }
 
 /// What the copy has had before the source was asked for its leases.
@@ -106,8 +113,10 @@ impl<H: Host> Leader<'_, H> {
                 "expected a primary that leads, found the phase {}",
                 state.phase
             );
-            let wants_leases = false;
-            return self.exchange(state.epoch, &[Step::Fence(false)], wants_leases).await.map(drop);
+            return self
+                .exchange(state.epoch, &[Step::Fence { is_raised: false }], Leases::Omitted)
+                .await
+                .map(drop);
         }
 
         let alarms = self.source().alarms().await?;
@@ -152,7 +161,7 @@ impl<H: Host> Leader<'_, H> {
         if !changed.is_empty() {
             // The copy must have deleted the keys of an ended lease before it drops the lease.
             self.catch_up().await?;
-            self.confirm_same_history().await?;
+            self.check_source_shows_same_history().await?;
             let has_ended_lease = own.leases.keys().any(|id| !theirs.contains_key(id));
             if has_ended_lease {
                 self.keep_relisted_leases(&own, &mut theirs).await?;
@@ -318,7 +327,7 @@ impl<H: Host> Leader<'_, H> {
         }
 
         // The compaction of another history must not remove the past of this one.
-        self.confirm_same_history().await?;
+        self.check_source_shows_same_history().await?;
         self.compact(kept).await
     }
 
@@ -335,30 +344,29 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// Copies the users if they have changed. That takes a snapshot, because only a snapshot has
-    /// the hashes of their passwords. With `if_unknown`, they are also copied if the source does
-    /// not tell whether they have changed.
-    pub async fn follow_users(&self, if_unknown: bool) -> Result<(), MoveError> {
+    /// the hashes of their passwords.
+    pub async fn follow_users(&self, if_unknown: IfUnknown) -> Result<(), MoveError> {
         let epoch = self.progress()?.state.epoch;
-        if !self.have_users_changed().await?.unwrap_or(if_unknown) {
+        if !self.have_users_changed().await?.unwrap_or(if_unknown == IfUnknown::Download) {
             return Ok(());
         }
 
         // These checks come before the download, so that a failure spares the source a snapshot.
         if self.progress()?.state.phase == Phase::Following && self.is_standby() {
             self.catch_up().await?;
-            self.check_witness().await?;
+            self.check_witness_not_lost().await?;
         } else {
-            self.check_copy_is_spare().await?;
+            self.check_copy_may_be_given_up().await?;
         }
         let users = self.source().snapshot().await?.users;
 
         // The users of another history must not guard the last copy of this one.
         let state = self.progress()?.state;
         if state.phase.at_rest() == Phase::Following {
-            self.confirm_same_history().await?;
+            self.check_source_shows_same_history().await?;
         } else if state.is_whole() {
             // Requests wait for the users, so a copy that is far behind must get them too.
-            self.look_for_other_history().await?;
+            self.check_source_shows_no_other_history().await?;
         }
         propose(self.host, epoch, &[Step::Users(users)]).await
     }
@@ -413,7 +421,7 @@ impl<H: Host> Leader<'_, H> {
         let may_have_other_history = own.state.forced_at.is_some() && own.state.equal.is_none();
         if is_same_cluster && compacted > own.compacted && !may_have_other_history {
             if state.phase.source_leads() {
-                self.confirm_same_history().await?;
+                self.check_source_shows_same_history().await?;
             }
             self.compact(compacted).await?;
         }
@@ -430,7 +438,7 @@ impl<H: Host> Leader<'_, H> {
             if state.phase.source_leads() {
                 // `Diverged` would make the copy stale and let a new one replace it. That must not
                 // happen if the source has lost the copy's history.
-                self.look_for_other_history().await?;
+                self.check_source_shows_no_other_history().await?;
             }
             return Err(MoveError::Diverged(format!(
                 "the hashes of {name} and this cluster differ at revision {revision}"
@@ -443,7 +451,7 @@ impl<H: Host> Leader<'_, H> {
     /// Brings the copy up to date if it follows, and then compares the hashes.
     pub async fn compare(&self, urgency: Urgency) -> Result<(), MoveError> {
         if self.progress()?.state.phase.source_leads() {
-            self.follow_users(true).await?;
+            self.follow_users(IfUnknown::Download).await?;
             // The copy then has all that was acknowledged while requests were passed on.
             self.catch_up().await?;
             // No member has repeated the grants from the time when requests were passed on, and a

@@ -26,7 +26,7 @@ use synod_storage::kv::{Kv, Reader};
 use synod_storage::mvcc::{Revision, Store, StoreError, View};
 
 use super::host::{Host, MoveError, MoveFlaw, Primary, UNKNOWN_STEP, propose};
-use super::leader::Leader;
+use super::leader::{Leader, Leases};
 use crate::codec::{Codec as _, decode_stored, record};
 use crate::move_state::Step;
 
@@ -126,7 +126,7 @@ impl<H: Host> Leader<'_, H> {
     /// primary of 0.1.4, which keeps no witnesses and can still be followed.
     pub async fn ask_primary(&self, standby: u32, step: Step) -> Result<Option<Primary>, MoveError> {
         let epoch = self.progress()?.state.epoch;
-        match self.exchange_as(standby, epoch, &[step], false).await {
+        match self.exchange_as(standby, epoch, &[step], Leases::Omitted).await {
             Err(MoveError::Obstacle(text)) if text == UNKNOWN_STEP => Ok(None),
             answer => answer.map(Some),
         }
@@ -147,7 +147,7 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// Fails if the source is a primary that has lost the witness.
-    pub async fn check_witness(&self) -> Result<(), MoveError> {
+    pub async fn check_witness_not_lost(&self) -> Result<(), MoveError> {
         if self.progress()?.state.proofs.witnessed.is_some() {
             self.ask_same_primary(Step::AskWitness).await?;
         }
@@ -173,7 +173,7 @@ impl<H: Host> Leader<'_, H> {
                 // No witness vouches for this primary. Any would take the offer, and pass for the
                 // right one from then on. So its history is compared first.
                 self.catch_up().await?;
-                self.confirm_same_history().await?;
+                self.check_source_shows_same_history().await?;
             }
             shown
         };
@@ -224,7 +224,7 @@ impl<H: Host> Leader<'_, H> {
 
     /// Fails unless the source is known to have all that the copy has, or a later state of it. Only
     /// then may the copy be given up.
-    pub async fn check_copy_is_spare(&self) -> Result<(), MoveError> {
+    pub async fn check_copy_may_be_given_up(&self) -> Result<(), MoveError> {
         self.check_not_parted()?;
         let state = self.progress()?.state;
         let was_never_in_step = state.complete.is_none() && state.proofs.witnessed.is_none();

@@ -8,6 +8,7 @@ use synod_storage::mvcc::{Events, Store, is_read_only};
 
 use super::super::feedback::{Feedback, history};
 use super::super::host::Asked;
+use super::super::leader::Leases;
 use super::*;
 use crate::codec::Codec as _;
 
@@ -252,7 +253,7 @@ fn the_end_of_a_large_lease_goes_back_as_one_small_request() {
     member.apply(Change::Store(put("after".to_owned(), 0)));
     while member.replica.borrow_mut().idle(Mono::ZERO, &mut Output::default()) {}
     let leader = member.leader();
-    let fed = async { Feedback::begin(&leader).await?.round(true).await };
+    let fed = async { Feedback::begin(&leader).await?.round(Leases::Included).await };
     assert_eq!(member.run(pin!(fed)), Some(Ok(())));
     assert_eq!(member.source.store.borrow().revision(), member.progress().revision);
 }
@@ -270,7 +271,7 @@ fn a_value_at_the_limit_goes_back_without_its_comparisons() {
     let largest = (0..REQUEST_BYTES_MAX).rev().map(sized).find(|it| it.encode().len() <= REQUEST_BYTES_MAX);
     member.apply(Change::Store(largest.unwrap()));
     let leader = member.leader();
-    let fed = async { Feedback::begin(&leader).await?.round(true).await };
+    let fed = async { Feedback::begin(&leader).await?.round(Leases::Included).await };
     assert_eq!(member.run(pin!(fed)), Some(Ok(())));
     assert_eq!(member.source.store.borrow().revision(), 2);
 }

@@ -47,7 +47,7 @@ impl Member<Costly> {
 
     fn end_rounds(&self, count: u32) {
         for _ in 0..count {
-            self.step(Step::Complete(0, Duration::ZERO));
+            self.step(Step::Complete { at: 0, lag: Duration::ZERO });
         }
     }
 
@@ -114,7 +114,7 @@ fn the_users_of_another_history_are_not_copied() {
         member.part(0);
         member.source.users_version.set(AuthVersion { enabled: true, revision: 5 });
         member.source.is_downloaded.set(true);
-        member.run(pin!(member.leader().follow_users(false)))
+        member.run(pin!(member.leader().follow_users(IfUnknown::Skip)))
     });
 }
 
@@ -217,10 +217,10 @@ fn a_sample_does_not_confirm_a_deletion_of_more_keys() {
 #[test]
 fn an_old_witness_does_not_count_without_its_note() {
     let member = Member::with_lease(Link::Fast, true);
-    member.step(Step::Complete(0, Duration::ZERO));
+    member.step(Step::Complete { at: 0, lag: Duration::ZERO });
     member.delete_many_keys(&delete("k"));
     member.source.witness.set(Some(1));
-    let result = member.run(pin!(member.leader().check_copy_is_spare()));
+    let result = member.run(pin!(member.leader().check_copy_may_be_given_up()));
     assert!(matches!(result, Some(Err(MoveError::Parted(_)))), "{result:?}");
 }
 
@@ -231,7 +231,7 @@ fn a_note_that_has_fallen_behind_is_no_proof() {
     let member = Member::with_lease(Link::Fast, true);
     member.step(Step::Witnessed(Some(1)));
     member.source.witness.set(Some(1));
-    let check = || member.run(pin!(member.leader().check_copy_is_spare()));
+    let check = || member.run(pin!(member.leader().check_copy_may_be_given_up()));
     member.end_rounds(MISSED_ROUNDS_MAX);
     member.delete_many_keys(&delete("k"));
     member.end_rounds(MISSED_ROUNDS_MAX - 1);
@@ -252,7 +252,7 @@ fn a_note_is_no_proof_after_rounds_that_an_older_program_has_applied() {
     let proofs = member.view().unwrap().meta(META_PROOFS).unwrap();
     assert_eq!(MoveState::of(&member.view().unwrap()).unwrap().proofs.recent_witness(), Some(1));
 
-    member.step(Step::Complete(1, Duration::ZERO));
+    member.step(Step::Complete { at: 1, lag: Duration::ZERO });
     let view = member.view().unwrap();
     let state =
         MoveState::load(|name| if name == META_PROOFS { Ok(proofs.clone()) } else { view.meta(name) });
@@ -306,8 +306,8 @@ fn an_old_witness_is_renewed_without_its_note_only_in_the_same_history() {
 #[test]
 fn a_witness_counts_without_its_note() {
     let member = Member::with_lease(Link::Fast, true);
-    member.step(Step::Complete(0, Duration::ZERO));
-    let check = || member.run(pin!(member.leader().check_copy_is_spare()));
+    member.step(Step::Complete { at: 0, lag: Duration::ZERO });
+    let check = || member.run(pin!(member.leader().check_copy_may_be_given_up()));
     assert!(matches!(check(), Some(Err(MoveError::Parted(_)))));
 
     member.source.witness.set(Some(1));

@@ -108,7 +108,11 @@ fn a_fence_by_hand_stops_changes_until_a_forced_return() {
 #[test]
 fn a_fence_by_hand_stays_while_a_standby_leads() {
     let back = Order { to: Phase::Following, is_forced: true, ignores_clients: false };
-    let raise = Exchange { epoch: 3, steps: vec![Step::Fence(true).to_bytes()], ..Exchange::of(STANDBY) };
+    let raise = Exchange {
+        epoch: 3,
+        steps: vec![Step::Fence { is_raised: true }.to_bytes()],
+        ..Exchange::of(STANDBY)
+    };
     let calls = [(Exchange::of(STANDBY), true), (Exchange::sign_of_life(STANDBY), false), (raise, false)];
     for (call, is_lifted) in calls {
         let primary = Member::with_revisions(2);

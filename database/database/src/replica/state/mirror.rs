@@ -111,7 +111,7 @@ impl<K: Kv> State<K> {
         match change.step {
             Step::Begin { compacted, .. } => !self.may_start_over(compacted),
             Step::Overtaken { compacted } => self.store.revision() >= compacted,
-            Step::Fence(true) => self.map.is_divided(),
+            Step::Fence { is_raised: true } => self.map.is_divided(),
             Step::Saved(revision) => revision != self.store.revision(),
             _ => false,
         }
@@ -310,8 +310,8 @@ impl<K: Kv> State<K> {
                 );
                 moving.enter(Phase::Stale, revision, &reason);
             }
-            Step::Complete(at, lag) => moving.end_round(at, lag, revision),
-            Step::Fence(is_raised) => set_fence(&mut moving, standby, Fence { epoch, is_raised }),
+            Step::Complete { at, lag } => moving.end_round(at, lag, revision),
+            Step::Fence { is_raised } => set_fence(&mut moving, standby, Fence { epoch, is_raised }),
             Step::TakeFence => {
                 moving.fences.retain(|_, fence| !fence.is_raised);
                 set_fence(&mut moving, standby, Fence { epoch, is_raised: true });
