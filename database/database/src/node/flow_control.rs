@@ -69,10 +69,18 @@ impl GroupConfig {
         self.raft.uncommitted_bytes_max.saturating_mul(WAITING_PER_UNCOMMITTED)
     }
 
-    /// The *window*: how many bytes of its oldest pending changes a node proposes at a time. Raft
-    /// takes or refuses a batch as a whole, so a leader stays well below Raft's limit. A follower
-    /// leaves room in its send queue for its acknowledgements.
+    /// The *window*: how many bytes of its oldest pending changes a node proposes at a time.
     pub(super) fn window_bytes(&self, leads: bool) -> usize {
-        if leads { self.raft.uncommitted_bytes_max.div_ceil(2) } else { self.raft.inflight_bytes_max }
+        if leads { self.leader_window_bytes() } else { self.follower_window_bytes() }
+    }
+
+    /// Raft takes or refuses a batch as a whole, so a leader stays well below Raft's limit.
+    pub(super) fn leader_window_bytes(&self) -> usize {
+        self.raft.uncommitted_bytes_max.div_ceil(2)
+    }
+
+    /// A follower leaves room in its send queue for its acknowledgements.
+    pub(super) fn follower_window_bytes(&self) -> usize {
+        self.raft.inflight_bytes_max
     }
 }

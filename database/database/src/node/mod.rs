@@ -268,7 +268,7 @@ impl Node {
             Input::Link { peer, up } => self.link(cx, peer, up, effects),
         }
         while let Some(peer) = self.peers.next_to_ask(cx.now) {
-            effects.send(peer, own_level(true));
+            effects.send(peer, level_question());
         }
     }
 
@@ -277,7 +277,7 @@ impl Node {
             Message::Member(MemberMessage::Reads { level, asks }) => {
                 self.peers.set(from, level);
                 if asks {
-                    fx.send(from, own_level(false));
+                    fx.send(from, level_answer());
                 }
             }
             message => {
@@ -313,7 +313,7 @@ impl Node {
     fn link(&mut self, cx: &Context<'_>, peer: NodeId, up: bool, fx: &mut Effects<'_, Node>) {
         if up {
             self.peers.connect(peer, cx.now);
-            fx.send(peer, own_level(true));
+            fx.send(peer, level_question());
         } else {
             self.peers.disconnect(peer);
         }
@@ -357,10 +357,14 @@ impl Node {
     }
 }
 
-/// A message with the format level that this program reads. If `asks` is set, the peer answers with
-/// its own level.
-fn own_level(asks: bool) -> Message {
-    Message::Member(MemberMessage::Reads { level: Level::NEWEST, asks })
+/// A message with the format level that this program reads. The peer answers with its own level.
+fn level_question() -> Message {
+    Message::Member(MemberMessage::Reads { level: Level::NEWEST, asks: true })
+}
+
+/// The answer to a peer's `level_question`.
+fn level_answer() -> Message {
+    Message::Member(MemberMessage::Reads { level: Level::NEWEST, asks: false })
 }
 
 impl Machine for Node {

@@ -64,6 +64,13 @@ enum Revocations {
     FullSince(Mono),
 }
 
+/// What a client wants of a lease.
+#[derive(Clone, Copy, PartialEq)]
+pub(in crate::node) enum LeaseAction {
+    Renew,
+    ReadTime,
+}
+
 #[derive(Clone, Copy)]
 struct ClientRequest {
     lease: LeaseId,
@@ -115,13 +122,13 @@ impl Leases {
         consensus: &mut Consensus,
         id: RequestId,
         lease: LeaseId,
-        renew: bool,
+        action: LeaseAction,
         fx: &mut Fx<'_, '_>,
     ) {
         if self.requests.len() + consensus.reads.len() >= fx.config.reads_max {
             return fx.reply(id, Reply::Refused(Refusal::Overloaded));
         }
-        let request = ClientRequest { lease, renew, since: cx.now };
+        let request = ClientRequest { lease, renew: action == LeaseAction::Renew, since: cx.now };
         self.ask_leader(cx, consensus, id, &request, fx);
         self.requests.insert(id, request);
     }

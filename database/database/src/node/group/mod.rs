@@ -13,9 +13,9 @@
 //! - [`log_repair`]: without a leader, the peers supply the entries that a damaged log has lost;
 //! - the [detector](crate::detector) sees the inputs of Raft, and sets its times.
 //!
-//! A pending change can wait for two reasons before it is sent. It is *held back* while the earlier
-//! ones fill the *window*, the bytes that may be under way (`advance_window`). In a divided
-//! keyspace it is *held* while the replicas of its shards are too far behind (`release_waiting`).
+//! A pending change can wait for two reasons before it is sent. It waits while the earlier ones
+//! fill the *window*, the bytes that may be under way (`advance_window`). In a divided keyspace it
+//! also *awaits replicas* while those of its shards are too far behind (`release_waiting`).
 //! Its *sequence* number is the id of its request.
 //!
 //! The number of pending requests is limited ([`GroupConfig`](super::GroupConfig)); further ones
@@ -42,7 +42,7 @@ use synod_machine::{Context, Input, Machine, NodeId, RequestId, View};
 use synod_raft::{self as raft, Index, Role};
 
 use self::consensus::{Consensus, RaftRequest};
-use self::leases::Leases;
+use self::leases::{LeaseAction, Leases};
 use self::log_repair::LogRepair;
 use self::members::Members;
 use self::pending_reads::{LeaseRequest, PendingRead};
@@ -335,8 +335,8 @@ impl Group {
                     consensus.reads.join();
                 }
             }
-            Command::LeaseRenew(lease) => leases.request(cx, consensus, id, lease, true, fx),
-            Command::LeaseTime(lease) => leases.request(cx, consensus, id, lease, false, fx),
+            Command::LeaseRenew(lease) => leases.request(cx, consensus, id, lease, LeaseAction::Renew, fx),
+            Command::LeaseTime(lease) => leases.request(cx, consensus, id, lease, LeaseAction::ReadTime, fx),
             Command::Watch { stream, control } => fx.work(Job::Watch { stream, control }),
             Command::WatchTaken { stream, outputs } => fx.work(Job::WatchTaken { stream, outputs }),
             Command::WatchClosed { stream } => fx.work(Job::WatchClosed { stream }),
@@ -372,8 +372,7 @@ impl Group {
         {
             return fx.reply(id, Reply::ShardError(error));
         }
-        // In a divided keyspace, a change is held while the replicas of its shards are too far
-        // behind.
+        // In a divided keyspace, a change waits while the replicas of its shards are too far behind.
         let waits =
             change.operation().is_some_and(|operation| self.shards.must_wait(operation, self.next_entry()));
         if waits && self.proposals.is_waiting_full(fx.config) {
@@ -383,18 +382,18 @@ impl Group {
         self.proposals.add(cx, &self.consensus, id, change, fx);
         if waits {
             fx.note("change that waits for replicas", 1);
-            self.proposals.pending.hold(id.0);
+            self.proposals.pending.await_replicas(id.0);
         }
     }
 
     /// The index that the next change of this node would get, if no other node made any.
     fn next_entry(&self) -> Index {
         let pending = &self.proposals.pending;
-        let under_way = pending.len() - pending.held().count;
+        let under_way = pending.len() - pending.awaiting_replicas().count;
         Index(self.consensus.applied().0 + under_way as u64)
     }
 
-    /// Sends the held changes whose replicas have caught up, and refuses those whose shards have
+    /// Sends the waiting changes whose replicas have caught up, and refuses those whose shards have
     /// lost too many replicas meanwhile.
     fn release_waiting(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         let shards = &self.shards;
@@ -434,7 +433,7 @@ impl Group {
     /// Sends the changes for which there is room again in the window of bytes that may be under
     /// way.
     fn advance_window(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
-        if self.proposals.pending.has_held_back() {
+        if self.proposals.pending.has_some_beyond_window() {
             self.send_proposals(cx, None, fx);
         }
     }

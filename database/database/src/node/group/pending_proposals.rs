@@ -1,12 +1,12 @@
 //! The proposals of this node's clients that its replica has not applied yet.
 //!
-//! Only the oldest are sent: those that begin within a *window* of bytes. The others are *held
-//! back* until there is room. A proposal can also be *held*, in a divided keyspace, while the
-//! replicas of its shards are too far behind. It is then not sent, and takes no room in the window.
+//! Only the oldest are sent: those that begin within a *window* of bytes. The others wait until
+//! there is room. In a divided keyspace, a proposal also *awaits replicas* while those of its
+//! shards are too far behind. It is then not sent, and takes no room in the window.
 //!
 //! A proposal may be sent several times, and two facts are kept about its copies. `sent` describes
-//! the last one, and decides when the next is due; a refusal clears it. `may_take_effect` is set by
-//! `mark_sent`, and is never cleared. Only a proposal without it may be given up as refused.
+//! the last one, and decides when the next is due; a refusal clears it. `may_take_effect` is never
+//! cleared once it is set. Only a proposal without it may be given up as refused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,18 +22,18 @@ pub struct PendingProposals {
     /// The bytes of all envelopes.
     bytes: usize,
     /// Whether proposals were left beyond the window when the last ones were sent.
-    has_held_back: bool,
-    held: Held,
+    has_some_beyond_window: bool,
+    awaiting_replicas: Totals,
 }
 
-/// The sums over the proposals that wait for replicas.
+/// The sums over some proposals.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Held {
+pub struct Totals {
     pub count: usize,
     pub bytes: usize,
 }
 
-impl Held {
+impl Totals {
     fn add(&mut self, envelope: &Bytes) {
         self.count += 1;
         self.bytes += envelope.len();
@@ -54,7 +54,7 @@ struct Pending {
     /// A copy was sent to another node or is in the log, so the change may take effect at any time.
     may_take_effect: bool,
     /// Whether it waits for the replicas of its shards.
-    is_held: bool,
+    awaits_replicas: bool,
 }
 
 /// A proposal with its position, if all pending envelopes are laid end to end in their order.
@@ -87,33 +87,35 @@ impl PendingProposals {
     /// Adds a proposal.
     pub fn add(&mut self, sequence: u64, envelope: Bytes, now: Mono) {
         self.bytes += envelope.len();
-        let pending = Pending { envelope, since: now, sent: None, may_take_effect: false, is_held: false };
+        let pending =
+            Pending { envelope, since: now, sent: None, may_take_effect: false, awaits_replicas: false };
         let former = self.pending.insert(sequence, pending);
         assert!(former.is_none(), "expected a new sequence number, found {sequence} again");
     }
 
     /// Keeps a proposal that was just added from being sent, until it is released.
-    pub fn hold(&mut self, sequence: u64) {
+    pub fn await_replicas(&mut self, sequence: u64) {
         if let Some(pending) = self.pending.get_mut(&sequence) {
-            pending.is_held = true;
-            self.held.add(&pending.envelope);
+            pending.awaits_replicas = true;
+            self.awaiting_replicas.add(&pending.envelope);
         }
     }
 
-    /// Releases the held proposals whose numbers and envelopes `is_free` accepts, the oldest first.
+    /// Ends the wait for replicas of the proposals whose numbers and envelopes `is_free` accepts,
+    /// the oldest first.
     pub fn release(&mut self, mut is_free: impl FnMut(u64, &Bytes) -> bool) {
-        let held = self.pending.iter_mut().filter(|(_, pending)| pending.is_held);
-        for (sequence, pending) in held.take(self.held.count) {
+        let awaiting = self.pending.iter_mut().filter(|(_, pending)| pending.awaits_replicas);
+        for (sequence, pending) in awaiting.take(self.awaiting_replicas.count) {
             if is_free(*sequence, &pending.envelope) {
-                pending.is_held = false;
-                self.held.remove(&pending.envelope);
+                pending.awaits_replicas = false;
+                self.awaiting_replicas.remove(&pending.envelope);
             }
         }
     }
 
-    /// The number and the bytes of the held proposals.
-    pub fn held(&self) -> Held {
-        self.held
+    /// The number and the bytes of the proposals that await replicas.
+    pub fn awaiting_replicas(&self) -> Totals {
+        self.awaiting_replicas
     }
 
     /// The envelope of a proposal, if it is pending.
@@ -134,8 +136,8 @@ impl PendingProposals {
     pub fn remove(&mut self, sequence: u64) -> bool {
         let Some(pending) = self.pending.remove(&sequence) else { return false };
         self.bytes -= pending.envelope.len();
-        if pending.is_held {
-            self.held.remove(&pending.envelope);
+        if pending.awaits_replicas {
+            self.awaiting_replicas.remove(&pending.envelope);
         }
         true
     }
@@ -154,7 +156,7 @@ impl PendingProposals {
     ) -> Vec<(u64, Bytes)> {
         let mut due = Vec::new();
         let mut bytes = 0;
-        for (sequence, pending) in self.pending.iter_mut().filter(|(_, pending)| !pending.is_held) {
+        for (sequence, pending) in self.pending.iter_mut().filter(|(_, pending)| !pending.awaits_replicas) {
             if bytes >= window_bytes {
                 break;
             }
@@ -170,14 +172,14 @@ impl PendingProposals {
             }
         }
 
-        // All bytes that are neither in the window nor held lie beyond the window.
-        self.has_held_back = bytes + self.held.bytes < self.bytes;
+        // All bytes that neither are in the window nor await replicas lie beyond the window.
+        self.has_some_beyond_window = bytes + self.awaiting_replicas.bytes < self.bytes;
         due
     }
 
     /// Whether the last call of [`PendingProposals::due`] left proposals beyond the window.
-    pub fn has_held_back(&self) -> bool {
-        self.has_held_back
+    pub fn has_some_beyond_window(&self) -> bool {
+        self.has_some_beyond_window
     }
 
     /// The bytes of the proposals in the window.
@@ -185,11 +187,11 @@ impl PendingProposals {
         self.positions().map(|it| it.end).find(|end| *end >= window_bytes).unwrap_or(self.bytes)
     }
 
-    /// Removes the proposals that have been pending for `limit` and were never sent, if they are
-    /// held or beyond the window. Returns their sequence numbers.
+    /// Removes the proposals that have been pending for `limit` and were never sent, if they
+    /// await replicas or are beyond the window. Returns their sequence numbers.
     pub fn shed(&mut self, window_bytes: usize, now: Mono, limit: Duration) -> Vec<u64> {
         let old = self.positions().take_while(|it| now.since(it.pending.since) >= limit);
-        let waiting = old.filter(|it| it.pending.is_held || it.start >= window_bytes);
+        let waiting = old.filter(|it| it.pending.awaits_replicas || it.start >= window_bytes);
         let unsent = waiting.filter(|it| it.pending.sent.is_none() && !it.pending.may_take_effect);
         let shed: Vec<u64> = unsent.map(|it| it.sequence).collect();
         for sequence in &shed {
@@ -198,7 +200,7 @@ impl PendingProposals {
         shed
     }
 
-    /// The proposals in order, with their positions. Held ones count too.
+    /// The proposals in order, with their positions. Those that await replicas count too.
     fn positions(&self) -> impl Iterator<Item = Positioned<'_>> {
         self.pending.iter().scan(0, |end: &mut usize, (sequence, pending)| {
             let start = *end;
@@ -214,21 +216,25 @@ impl PendingProposals {
         }
     }
 
-    /// Records that the leader refused a copy. If `give_up` and no other copy can take effect,
-    /// removes the proposal and returns true; otherwise it will be sent again.
-    pub fn refused(&mut self, sequence: u64, give_up: bool) -> bool {
-        let Some(pending) = self.pending.get_mut(&sequence) else { return false };
-        pending.sent = None;
-        let given_up = give_up && !pending.may_take_effect;
-        if given_up {
+    /// Records that the last copy of a proposal was refused, so that it will be sent again.
+    pub fn note_refusal(&mut self, sequence: u64) {
+        if let Some(pending) = self.pending.get_mut(&sequence) {
+            pending.sent = None;
+        }
+    }
+
+    /// Removes a refused proposal, unless another copy may take effect. Returns whether it did.
+    pub fn try_to_give_up(&mut self, sequence: u64) -> bool {
+        let may_give_up = self.pending.get(&sequence).is_some_and(|pending| !pending.may_take_effect);
+        if may_give_up {
             self.remove(sequence);
         }
-        given_up
+        may_give_up
     }
 
     /// Records that copies were sent to another node or are in the log: from now on they may take
     /// effect.
-    pub fn mark_sent(&mut self, sequences: impl IntoIterator<Item = u64>) {
+    pub fn note_may_take_effect(&mut self, sequences: impl IntoIterator<Item = u64>) {
         for sequence in sequences {
             if let Some(pending) = self.pending.get_mut(&sequence) {
                 pending.may_take_effect = true;
@@ -319,11 +325,14 @@ mod tests {
     fn only_what_never_left_can_be_refused() {
         let mut proposals = pending(&[1, 2, 3]);
         proposals.due(A, Term(1), at(10), None, WIDE);
-        proposals.mark_sent([2]);
-        assert!(proposals.refused(1, true), "nothing was done, and nobody can do it any more");
-        assert!(!proposals.refused(2, true), "a copy of it may still be applied");
-        assert!(!proposals.refused(3, false), "it may go to another leader");
-        assert!(!proposals.refused(9, true), "nobody waits for it");
+        proposals.note_may_take_effect([2]);
+        for sequence in [1, 2, 3, 9] {
+            proposals.note_refusal(sequence);
+        }
+        assert!(proposals.try_to_give_up(1), "nothing was done, and nobody can do it any more");
+        assert!(!proposals.try_to_give_up(2), "a copy of it may still be applied");
+        assert!(proposals.envelope(3).is_some(), "it may go to another leader");
+        assert!(!proposals.try_to_give_up(9), "nobody waits for it");
         assert_eq!(
             sent(proposals.due(A, Term(1), at(11), None, WIDE)),
             [2, 3],

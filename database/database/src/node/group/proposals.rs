@@ -71,8 +71,8 @@ impl Proposals {
     /// Whether further changes that would wait for slow replicas are refused. They may take only
     /// half of the room, so that changes of other shards still get through.
     pub fn is_waiting_full(&self, config: &GroupConfig) -> bool {
-        let held = self.pending.held();
-        held.count >= config.proposals_max.div_ceil(2) || held.bytes >= config.pending_bytes_max() / 2
+        let waiting = self.pending.awaiting_replicas();
+        waiting.count >= config.proposals_max.div_ceil(2) || waiting.bytes >= config.pending_bytes_max() / 2
     }
 
     /// Keeps a client's change until it is applied. [`Proposals::send`] sends it.
@@ -150,7 +150,7 @@ impl Proposals {
             // A member with an older program may have joined since the change was accepted. If no
             // form suits it, the proposal is not given up, and is due again at the next call.
             let Some(readable) = consensus.readable_form(std::mem::take(envelope), fx) else {
-                self.pending.refused(*sequence, false);
+                self.pending.note_refusal(*sequence);
                 return false;
             };
             *envelope = readable;
@@ -167,7 +167,7 @@ impl Proposals {
             let (sequences, envelopes) = due.into_iter().unzip();
             consensus.request(RaftRequest::Proposals(sequences), raft::Command::ProposeBatch(envelopes));
         } else {
-            self.pending.mark_sent(due.iter().map(|(sequence, _)| *sequence));
+            self.pending.note_may_take_effect(due.iter().map(|(sequence, _)| *sequence));
             forward(leader, due.into_iter().map(|(_, envelope)| envelope), fx);
         }
     }
@@ -177,8 +177,7 @@ impl Proposals {
     /// each full message in the window, up to half of a request's time, but at least once.
     pub fn resend_after(&self, config: &GroupConfig) -> Duration {
         let GroupConfig { resend_after, request_time, forward_bytes_max, .. } = *config;
-        let leads = false;
-        let under_way = self.pending.bytes_within(config.window_bytes(leads));
+        let under_way = self.pending.bytes_within(config.follower_window_bytes());
         let messages = u32::try_from(under_way / forward_bytes_max.max(1)).unwrap_or(u32::MAX);
         resend_after.saturating_mul(messages).min(request_time / 2).max(resend_after)
     }
@@ -198,7 +197,12 @@ impl Proposals {
     /// earlier copy are given up.
     pub fn take_refusal(&mut self, sequences: Vec<u64>, is_overloaded: bool, fx: &mut Fx<'_, '_>) {
         for sequence in sequences {
-            if self.pending.refused(sequence, is_overloaded) {
+            self.pending.note_refusal(sequence);
+            if !is_overloaded {
+                continue;
+            }
+            let is_given_up = self.pending.try_to_give_up(sequence);
+            if is_given_up {
                 fx.reply(RequestId(sequence), Reply::Refused(Refusal::Overloaded));
             }
         }
@@ -268,7 +272,7 @@ impl Proposals {
             // This node's own proposal is among these if it has waited for a reservation. No other
             // node would send it again.
             if (origin, boot) == (consensus.me, consensus.boot) {
-                self.pending.refused(sequence, false);
+                self.pending.note_refusal(sequence);
             }
         }
     }

@@ -250,7 +250,7 @@ impl Group {
                 proposals.take_refusal(sequences, refusal == raft::Refusal::Overloaded, fx);
                 self.arm_resend_timer(fx);
             }
-            (RaftRequest::Proposals(sequences), _) => proposals.pending.mark_sent(sequences),
+            (RaftRequest::Proposals(sequences), _) => proposals.pending.note_may_take_effect(sequences),
             (RaftRequest::Forwarded(names), raft::Reply::Refused(_)) => {
                 proposals.drop_forwarded(consensus, names)
             }

@@ -207,7 +207,7 @@ impl Reservations {
 
     fn has_room_for_forwarded(&self, config: &GroupConfig) -> bool {
         let forwarded = self.deferred.len() - self.own.len();
-        forwarded < DEFERRED_MAX && self.forwarded_bytes < config.window_bytes(true)
+        forwarded < DEFERRED_MAX && self.forwarded_bytes < config.leader_window_bytes()
     }
 
     /// For how long the keys of an outdated decision are reserved: twice as long as its last
@@ -247,7 +247,7 @@ impl Reservations {
     /// proposal has timed out. So the bound on pending proposals covers these too.
     fn defer_own(&mut self, pending: &mut PendingProposals, sequence: u64, bytes: Bytes) {
         // It takes effect later, even if Raft refuses the rest of this batch.
-        pending.mark_sent([sequence]);
+        pending.note_may_take_effect([sequence]);
         if let Some(place) = self.own.get(&sequence) {
             // An older copy, which has waited before, may arrive after the one with a decision.
             if pending.envelope(sequence) == Some(&bytes) {
