@@ -289,6 +289,7 @@ pub(crate) mod present {
         }
     }
 
+    /// As in every `decode`, the outer `None` stands for bad bytes. The inner option is the field.
     pub fn decode<T: Codec>(bytes: &mut Bytes) -> Option<Option<T>> {
         T::decode(bytes).map(Some)
     }

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 use synod_storage::mvcc::{HistoryLimits, Revision, StoreError};
 
-use super::{History, Hub, HubOutput, Watch, WatchEnd, WatchKey};
+use super::{Header, History, Hub, HubOutput, Watch, WatchEnd, WatchKey};
 use crate::shard_map::SpanSet;
 
 /// Watches that may share a page of history.
@@ -141,7 +141,7 @@ impl Hub {
         self.pages += 1;
         let is_reached = |key: &WatchKey| self.watch(*key).is_some_and(|watch| watch.next < end);
         let reached: BTreeSet<WatchKey> = group.iter().copied().filter(is_reached).collect();
-        let without_room = self.deliver(&events, |key| reached.contains(key), revision, Some(revision), out);
+        let without_room = self.deliver(&events, |key| reached.contains(key), revision, Header::Newest, out);
         for key in reached.difference(&without_room) {
             self.advance(*key, end, revision);
         }

@@ -128,6 +128,15 @@ struct Watch {
     waits_since: u64,
 }
 
+/// The revision that an output with events names.
+#[derive(Clone, Copy)]
+enum Header {
+    /// That of its last event.
+    LastEvent,
+    /// The newest revision, which may be far beyond a page of history.
+    Newest,
+}
+
 impl Hub {
     /// Handles a control of a stream.
     pub fn control(
@@ -215,21 +224,20 @@ impl Hub {
     pub fn publish(&mut self, revision: Revision, events: &[Event], out: &mut HubOutput) {
         // The set is taken out meanwhile, because `deliver` borrows the whole hub.
         let behind = std::mem::take(&mut self.behind);
-        let slow = self.deliver(events, |key| !behind.contains(key), revision, None, out);
+        let slow = self.deliver(events, |key| !behind.contains(key), revision, Header::LastEvent, out);
         self.behind = behind;
         self.behind.extend(slow);
     }
 
     /// Sends the events of a run of whole revisions to the watches that are `chosen`. Returns those
-    /// whose clients have no room for them. Each output names the revision `header`, or else that
-    /// of its last event. A stream that gets events reports no progress below `revision`
-    /// afterwards.
+    /// whose clients have no room for them. A stream that gets events reports no progress below
+    /// the `newest` revision afterwards.
     fn deliver(
         &mut self,
         events: &[Event],
         chosen: impl Fn(&WatchKey) -> bool,
-        revision: Revision,
-        header: Option<Revision>,
+        newest: Revision,
+        header: Header,
         out: &mut HubOutput,
     ) -> BTreeSet<WatchKey> {
         let mut slow = BTreeSet::new();
@@ -254,8 +262,11 @@ impl Hub {
                 let last = events.last().unwrap_or(first).kv.mod_revision;
                 state.untaken.add(&events);
                 watch.next = last + 1;
-                state.progress_min = revision;
-                let revision = header.unwrap_or(last);
+                state.progress_min = newest;
+                let revision = match header {
+                    Header::LastEvent => last,
+                    Header::Newest => newest,
+                };
                 out.push((stream, WatchOutput::Events { id, revision, events }));
             }
         }
