@@ -246,7 +246,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         }
     }
 
-    /// Gives the source the revisions that this member has now, and its leases if they are included.
+    /// Gives the source the revisions that this member has now, and its leases if included.
     /// etcd gets the compaction in each round, and a primary together with the leases.
     pub async fn round(&mut self, leases: Leases) -> Result<(), MoveError> {
         let host = self.leader.host;

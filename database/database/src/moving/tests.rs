@@ -339,28 +339,15 @@ fn a_primary_takes_only_the_steps_of_its_newest_fence() {
     let put = Operation::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
     let serves = || matches!(primary.apply(Change::Store(put.clone())).replies[0].1, Reply::Applied { .. });
     let leases = || Step::Leases(vec![(LEASE.0, None)]);
-    assert!(
-        !takes(1, 5, leases())
-            && takes(1, 5, Step::Fence { is_raised: true })
-            && takes(1, 5, leases())
-            && !serves()
-    );
-    assert!(
-        !takes(1, 5, Step::Fence { is_raised: false })
-            && !takes(2, 9, Step::Fence { is_raised: true })
-            && !takes(2, 5, leases())
-    );
-    assert!(
-        takes(1, 6, Step::Fence { is_raised: true }) && !takes(1, 5, leases()) && !takes(1, 6, Step::Unequal)
-    );
-    assert!(
-        takes(1, 7, Step::Fence { is_raised: false })
-            && !takes(1, 6, Step::Fence { is_raised: true })
-            && serves()
-    );
-    assert!(takes(1, 8, Step::Fence { is_raised: true }));
+    let raise = || Step::Fence { is_raised: true };
+    let lift = || Step::Fence { is_raised: false };
+    assert!(!takes(1, 5, leases()) && takes(1, 5, raise()) && takes(1, 5, leases()) && !serves());
+    assert!(!takes(1, 5, lift()) && !takes(2, 9, raise()) && !takes(2, 5, leases()));
+    assert!(takes(1, 6, raise()) && !takes(1, 5, leases()) && !takes(1, 6, Step::Unequal));
+    assert!(takes(1, 7, lift()) && !takes(1, 6, raise()) && serves());
+    assert!(takes(1, 8, raise()));
     primary.step(Step::Force { skipped: 100 });
-    assert!(!takes(1, 9, Step::Fence { is_raised: true }) && serves());
+    assert!(!takes(1, 9, raise()) && serves());
     assert_eq!((primary.progress().revision, primary.progress().state.forced_at), (103, Some(2)));
 }
 

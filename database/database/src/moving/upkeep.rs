@@ -113,10 +113,8 @@ impl<H: Host> Leader<'_, H> {
                 "expected a primary that leads, found the phase {}",
                 state.phase
             );
-            return self
-                .exchange(state.epoch, &[Step::Fence { is_raised: false }], Leases::Omitted)
-                .await
-                .map(drop);
+            let steps = [Step::Fence { is_raised: false }];
+            return self.exchange(state.epoch, &steps, Leases::Omitted).await.map(drop);
         }
 
         let alarms = self.source().alarms().await?;

@@ -372,7 +372,8 @@ impl Group {
         {
             return fx.reply(id, Reply::ShardError(error));
         }
-        // In a divided keyspace, a change waits while the replicas of its shards are too far behind.
+        // In a divided keyspace, a change waits while the replicas of its shards are too far
+        // behind.
         let waits =
             change.operation().is_some_and(|operation| self.shards.must_wait(operation, self.next_entry()));
         if waits && self.proposals.is_waiting_full(fx.config) {
