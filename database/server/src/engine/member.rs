@@ -18,6 +18,7 @@ use synod_datadir::outcomes::OutcomesFile;
 use synod_datadir::{DataDir, Engine, MemberConfig, StartError, founding, panic_text, records_of};
 use synod_machine::{NodeId, Ticket};
 use synod_storage::Progress;
+use synod_storage::kv::FjallViews;
 use synod_storage::wal::Log;
 use synod_transport::{Delivery, Homes, Introduction, ListenOptions, Timeouts, TlsOptions, Transport};
 use tokio::runtime::Handle;
@@ -26,12 +27,12 @@ use super::background::catch_panic;
 use super::handle::{MemberHandle, answer_questions};
 use super::join;
 use super::options::MemberOptions;
-use super::state::Shared;
 use super::state::freshness::{self, Freshness};
 use super::state::inputs::CoreInput;
 use super::state::members::Members;
 use super::state::moving::Moving;
 use super::state::shards::Shards;
+use super::state::{Shared, SharedParts};
 use super::tasks::admission::{self, Admission};
 use super::tasks::{history, leader_log, maintenance, members, moving, recovery, store_format};
 use super::threads::apply::{Applier, Reporter};
@@ -214,28 +215,18 @@ impl Member {
         metrics: Arc<Metrics>,
         runtime: &Handle,
     ) -> Result<Member, StartError> {
-        let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max, zone, .. } = options;
         let config = Arc::new(config);
 
         // Step 1 of the list at `Member::start`: the data directory, and the node from its content.
-        let commit_seconds = metrics.backend_commit_seconds.clone();
-        let open = || synod_datadir::open(&config, move |took| commit_seconds.observe(took.as_secs_f64()));
-        let opened = super::early_port::answer_during(&config, &tls, &peer_sockets, open)?;
+        let opened = open_directory(&config, &options, &metrics)?;
         let DataDir { id: directory_id, log, saved, mut replica, views, commit_progress, .. } = opened;
-        replica.set_zone(zone.clone());
-        if let Some(bytes) = options.version_cache_bytes {
-            replica.set_version_cache_bytes(bytes);
-        }
-        if let Some(bytes) = options.pinned_bytes {
-            views.set_limits(bytes, options.spare_files);
-        }
-        replica.set_replace_after(votes.replace_after);
+        configure_replica(&mut replica, &views, &options);
 
         let StartKind { is_new, is_founding } = StartKind::of(&saved, &replica, &opened.membership);
         let convert_after = store_format::at_start(&views, options.store_format, is_new);
         let is_recovering = opened.lives.guard.condition != Condition::Sound;
-        let mut node_config = node_config(&config, retained_entries_max)?;
-        node_config.votes = votes;
+        let mut node_config = node_config(&config, options.retained_entries_max)?;
+        node_config.votes = options.votes;
         node_config.recovers = is_recovering;
         node_config.remnant = opened.remnant;
         let node = Node::new(node_config, opened.boot);
@@ -243,23 +234,20 @@ impl Member {
         // Step 2: the new life, and the state that the threads and the API share.
         founding::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved, options.learners_max.unwrap_or(1));
-        let records = records_of(&log);
+        let durable_records = records_of(&log);
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, opened.former_records)?;
-        let shards = Shards::new(zone);
-        let freshness = Freshness::new(opened.may_be_behind || is_recovering);
-        let moving = Moving::new(options.follow, &config);
-        let shared = Arc::new(Shared::new(
+        let shared = Arc::new(Shared::new(SharedParts {
             views,
             metrics,
-            Accounts::new(options.slow_request, options.slow_apply, options.audit_log),
             members,
-            shards,
-            moving,
             lives,
-            OutcomesFile::new(&config.data_dir.join("member"), replica.outcomes().clone()),
-            freshness,
-            options.etcd_version,
-        ));
+            shards: Shards::new(options.zone),
+            freshness: Freshness::new(opened.may_be_behind || is_recovering),
+            moving: Moving::new(options.follow, &config),
+            accounts: Accounts::new(options.slow_request, options.slow_apply, options.audit_log),
+            outcomes: OutcomesFile::new(&config.data_dir.join("member"), replica.outcomes().clone()),
+            etcd_version: options.etcd_version,
+        }));
         if let Some(kerberos) = options.kerberos {
             shared.auth.kerberos.get_or_init(|| kerberos);
         }
@@ -267,21 +255,16 @@ impl Member {
         shared.store.set_size(replica.usage());
         let reporter = Reporter::new(&replica, &shared);
         shared.recovery.set_recovering(is_recovering);
-        shared.update_raft_status(|raft| {
-            raft.durable_records = records;
-            raft.committed_at_start = replica.point().index;
-            // A peer that is being forced may ask before the node's first step.
-            raft.last = last_entry(&saved);
-        });
+        publish_log(&shared, &replica, &saved, durable_records);
         publish_replica(&shared, &replica);
-        // The member is new until the cluster has the id of this data directory, its `home`.
-        let published_home =
-            shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
-        shared.members.set_new(published_home != Some(directory_id));
+        // The member is new until the cluster has the id of this data directory.
+        shared.members.set_new(published_home(&shared, &config) != Some(directory_id));
 
         // Steps 3 to 5: the transport, the threads, the watchdog and the tasks.
+        let tls = options.peer_tls;
+        let sockets = &options.peer_sockets;
         let transport =
-            Arc::new(start_transport(&config, tls.clone(), &peer_sockets, directory_id, &shared, runtime)?);
+            Arc::new(start_transport(&config, tls.clone(), sockets, directory_id, &shared, runtime)?);
         let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), monitors: Vec::new() };
         let persist_timeout = options.persist_timeout.unwrap_or(PERSIST_TIMEOUT);
         let mut member = Member { config, shared, transport, threads, persist_timeout };
@@ -448,6 +431,44 @@ impl Member {
             }
         }
     }
+}
+
+/// Opens the data directory. Meanwhile the peer port can tell that the member waits for its data.
+fn open_directory(
+    config: &MemberConfig,
+    options: &MemberOptions,
+    metrics: &Metrics,
+) -> Result<DataDir, StartError> {
+    let commit_seconds = metrics.backend_commit_seconds.clone();
+    let open = || synod_datadir::open(config, move |took| commit_seconds.observe(took.as_secs_f64()));
+    super::early_port::answer_during(config, &options.peer_tls, &options.peer_sockets, open)
+}
+
+/// Gives a replica that was just opened, and its store, the options that concern them.
+fn configure_replica(replica: &mut Replica<Engine>, views: &FjallViews, options: &MemberOptions) {
+    replica.set_zone(options.zone.clone());
+    if let Some(bytes) = options.version_cache_bytes {
+        replica.set_version_cache_bytes(bytes);
+    }
+    if let Some(bytes) = options.pinned_bytes {
+        views.set_limits(bytes, options.spare_files);
+    }
+    replica.set_replace_after(options.votes.replace_after);
+}
+
+/// Publishes how far the log reaches at the start, and how much of it is applied.
+fn publish_log(shared: &Shared, replica: &Replica<Engine>, saved: &[Write], durable_records: u64) {
+    shared.update_raft_status(|raft| {
+        raft.durable_records = durable_records;
+        raft.committed_at_start = replica.point().index;
+        // A peer that is being forced may ask before the node's first step.
+        raft.last = last_entry(saved);
+    });
+}
+
+/// The id of the data directory that this member has published to the cluster, as its `home`.
+fn published_home(shared: &Shared, config: &MemberConfig) -> Option<u64> {
+    shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home)
 }
 
 /// Publishes the state of a replica that was just opened. Later the apply thread does that.
