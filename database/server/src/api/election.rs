@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::edge::Edge;
-use super::queue::{self, Changes, ClientGone, QueueEntry, Turn, final_errors_are_unknown};
+use super::queue::{self, Changes, ClientGone, QueueEntry, Report, Turn, final_errors_are_unknown};
 use super::{KvService, convert};
 use crate::member_api::MemberApi;
 use crate::proto::etcdserverpb::{PutRequest, RangeRequest, ResponseHeader};
@@ -149,7 +149,7 @@ impl<B: MemberApi> ElectionService<B> {
         from: Revision,
         observer: &mpsc::Sender<Result<Bytes, E>>,
     ) -> Result<Option<SentLeader>, Status> {
-        let mut changes = Changes::new(&self.0, [empty_queue], from, false);
+        let mut changes = Changes::new(&self.0, [empty_queue], from, Report::PutsAndDeletions);
         while let Some(event) = changes.next().await? {
             if event.kind == EventKind::Put {
                 let key = event.kv.key.clone();
@@ -168,7 +168,7 @@ impl<B: MemberApi> ElectionService<B> {
         observer: &mpsc::Sender<Result<Bytes, E>>,
     ) -> Result<(), Status> {
         let key = KeyRange { key: leader.key, end: Bytes::new() };
-        let mut changes = Changes::new(&self.0, [key], leader.next_revision, false);
+        let mut changes = Changes::new(&self.0, [key], leader.next_revision, Report::PutsAndDeletions);
         while let Some(event) = changes.next().await?
             && event.kind == EventKind::Put
         {

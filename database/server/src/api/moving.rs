@@ -24,7 +24,8 @@ impl<B: MemberApi> MovingService<B> {
         // The log entry names no caller, so the replicas cannot check it. This check therefore
         // waits for the newest roles.
         self.0.check_root().await?;
-        Ok(StateResponse { json: self.member()?.steer(Some(request), false).await? })
+        let with_clients = false;
+        Ok(StateResponse { json: self.member()?.steer(Some(request), with_clients).await? })
     }
 
     /// Answers a standby of this cluster.

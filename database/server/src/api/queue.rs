@@ -152,7 +152,7 @@ impl<B: MemberApi> QueueEntry<B> {
             let Some(before) = ranges.next().flatten() else { return Ok(Turn::Come(response.header)) };
             let next_revision = response.header.map_or(0, |header| header.revision) + 1;
             let keys = [self.key.clone(), before.key].map(|key| KeyRange { key, end: Bytes::new() });
-            let mut changes = Changes::new(&self.edge, keys, next_revision, true);
+            let mut changes = Changes::new(&self.edge, keys, next_revision, Report::Deletions);
             // After the deletion of either key, or when the watch ends, both are read again.
             changes.next().await?;
         }
@@ -206,6 +206,13 @@ async fn leave<B: MemberApi>(edge: &Edge<B>, operation: &Operation) {
 /// The pause before the keys are read again, after a stream has ended during a move.
 const REWATCH_PAUSE: Duration = Duration::from_millis(100);
 
+/// The events that a watch reports.
+#[derive(Clone, Copy)]
+pub enum Report {
+    PutsAndDeletions,
+    Deletions,
+}
+
 /// A watch of some ranges, whose events are taken one at a time.
 pub struct Changes {
     stream: WatchStream,
@@ -217,13 +224,14 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Watches ranges from a revision on. With `no_put` it reports only deletions.
+    /// Watches ranges from a revision on.
     pub fn new<B: MemberApi>(
         edge: &Edge<B>,
         ranges: impl IntoIterator<Item = KeyRange>,
         start_revision: Revision,
-        no_put: bool,
+        report: Report,
     ) -> Self {
+        let no_put = matches!(report, Report::Deletions);
         let mut stream = edge.backend.watch_stream();
         for (id, range) in (0..).zip(ranges) {
             let create = WatchCreate { id, range, start_revision, no_put, ..Default::default() };

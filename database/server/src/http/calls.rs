@@ -242,7 +242,7 @@ impl<B: MemberApi> Calls<B> {
             Event::Request { stream, request, ended } => {
                 self.start(http, stream, request);
                 if ended {
-                    self.receive(http, stream, Bytes::new(), true);
+                    self.receive(http, stream, Bytes::new(), ended);
                 }
             }
             Event::Data { stream, data, ended } => {

@@ -116,9 +116,10 @@ impl Door {
         let Ok(origin) = origin.to_str() else { return true };
         let is_named = self.access.origins.as_ref().is_some_and(|origins| origins.contains(origin));
         let host = request.get(header::HOST).and_then(|host| host.to_str().ok());
-        // A program may name either scheme, whatever the listener uses. So the last argument,
-        // `is_tls`, is `false`, which accepts both.
-        !is_named && !host.is_some_and(|host| is_own_origin(origin, host, false))
+        // A program may name either scheme, whatever the listener uses. Both are accepted for a
+        // listener without TLS, so every listener counts as one here.
+        let is_tls = false;
+        !is_named && !host.is_some_and(|host| is_own_origin(origin, host, is_tls))
     }
 
     /// Lets scripts of other origins read a response.

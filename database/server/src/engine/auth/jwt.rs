@@ -287,7 +287,8 @@ impl Signer {
             Signer::Ecdsa(key) => Some(key.public_key().as_ref().to_vec()),
             Signer::P521(key) => {
                 let key = p521::ecdsa::VerifyingKey::from(key);
-                Some(key.to_sec1_point(false).as_bytes().to_vec())
+                let is_compressed = false;
+                Some(key.to_sec1_point(is_compressed).as_bytes().to_vec())
             }
             Signer::Ed25519(key) => Some(key.public_key().as_ref().to_vec()),
         }

@@ -21,7 +21,7 @@ impl MemberHandle {
     ///
     /// # Errors
     /// When it is refused. If this member is full, it raises its alarm first, as in etcd.
-    pub(crate) async fn judge(&self, operation: &Operation) -> Result<(), RequestError> {
+    pub(crate) async fn check_alarms_and_space(&self, operation: &Operation) -> Result<(), RequestError> {
         let alarms = &self.shared.alarms;
         if alarms.facts().judge_at(operation, self.shared.store.usage()) == Verdict::Full {
             // The alarm stops all members, so it must not rest on a store that is behind.

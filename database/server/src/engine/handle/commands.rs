@@ -95,13 +95,13 @@ impl MemberHandle {
         let fits = maintenance::fits(&operation, self.shared.store.size_bytes(), self.config.quota_bytes);
         if !fits || self.shared.store.space.is_full() || self.shared.alarms.is_any_raised() {
             // Boxed, so that the rare case does not enlarge the future of every put.
-            Box::pin(self.judge(&operation)).await?;
+            Box::pin(self.check_alarms_and_space(&operation)).await?;
         }
 
         let metrics = &self.shared.metrics;
         let _pending = PendingProposal::new(metrics);
         // The `Call` only measures and records the request.
-        let mut call = self.follow(&*self.shared, |shared| Call::change(shared, &operation));
+        let mut call = self.begin_call(&*self.shared, |shared| Call::change(shared, &operation));
         let response = self.ask_with_id(self.proposal(operation)).await.map(|(id, response)| {
             call.answered_as(id);
             response

@@ -15,7 +15,7 @@ use synod_datadir::StoreView;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{LeaseId, StoreError};
 
-use super::{MemberHandle, read_view, unexpected_reply};
+use super::{MemberHandle, ReadCost, read_view, unexpected_reply};
 use crate::member_api::{Consistency, LeaseTimeToLive, RequestError};
 
 /// The most leases that are ordered by their deadlines. The core answers this many in one step.
@@ -139,7 +139,7 @@ impl MemberHandle {
     ) -> Result<(), RequestError> {
         let users = self.shared.auth.state_of(&view)?;
         let caller = self.caller.clone();
-        let search = read_view(view, true, move |view| {
+        let search = read_view(view, ReadCost::Slow, move |view| {
             let seek = |from: &[u8]| view.first_lease_key(id, from);
             Ok(users.rights(&caller).map(|rights| rights.first_denied(access, seek)))
         });
@@ -159,17 +159,18 @@ impl MemberHandle {
         if !held.holds_span(&Span::ALL) {
             return self.gather_lease_keys(id, None).await;
         }
-        Ok(read_view(held.view, true, move |view| view.lease_keys(id)).await?.response)
+        Ok(read_view(held.view, ReadCost::Slow, move |view| view.lease_keys(id)).await?.response)
     }
 
     /// The keys of a lease in this member's store.
     pub(super) async fn own_attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
-        Ok(read_view(self.shared.view()?, true, move |view| view.lease_keys(id)).await?.response)
+        Ok(read_view(self.shared.view()?, ReadCost::Slow, move |view| view.lease_keys(id)).await?.response)
     }
 
     /// The leases of this cluster, if the caller may read all their keys.
     pub(crate) async fn list_leases(&self) -> Result<Vec<LeaseId>, RequestError> {
-        let mut leases = self.read(Consistency::Linearizable, false, StoreView::leases).await?.response;
+        let mut leases =
+            self.read(Consistency::Linearizable, ReadCost::Quick, StoreView::leases).await?.response;
         self.check_fence()?;
         leases.sort_by_key(|(_, ttl_seconds)| *ttl_seconds);
         let ids: Vec<LeaseId> = leases.into_iter().map(|(id, _)| id).collect();

@@ -59,7 +59,7 @@ use synod_transport::Transport;
 use self::calls::{Call, MeasuredRange};
 use self::gather::GatheredRange;
 pub(crate) use self::move_host::MoveHost;
-pub(crate) use self::reads::read_view;
+pub(crate) use self::reads::{ReadCost, read_view};
 pub use self::snapshots::hash_file;
 pub use self::sums::answer_questions;
 use super::auth::AuthOptions;
@@ -126,7 +126,7 @@ impl MemberHandle {
 
     /// Begins the [`Call`] that measures and records a request. For a request of the member itself,
     /// that does nothing.
-    fn follow<S: Deref<Target = Shared>>(&self, shared: S, begin: impl FnOnce(S) -> Call<S>) -> Call<S> {
+    fn begin_call<S: Deref<Target = Shared>>(&self, shared: S, begin: impl FnOnce(S) -> Call<S>) -> Call<S> {
         if self.caller == Caller::Member {
             Call::ignored(shared)
         } else {
@@ -206,15 +206,14 @@ impl MemberHandle {
         view.inspect_err(|error| call.end_read(Err(error)))
     }
 
-    /// Reads the store, where that needs no permission for keys. With `is_slow` another thread does
-    /// it.
+    /// Reads the store, where that needs no permission for keys.
     async fn read<T: Send + 'static>(
         &self,
         consistency: Consistency,
-        is_slow: bool,
+        cost: ReadCost,
         read: impl FnOnce(&StoreView) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<Read<T>, RequestError> {
-        read_view(self.view(consistency).await?, is_slow, read).await
+        read_view(self.view(consistency).await?, cost, read).await
     }
 }
 
@@ -316,7 +315,7 @@ impl MemberApi for MemberHandle {
             return Err(RequestError::LeaderChanged);
         }
         let mut call =
-            self.follow(Arc::clone(&self.shared), |shared| Call::range(shared, range, consistency));
+            self.begin_call(Arc::clone(&self.shared), |shared| Call::range(shared, range, consistency));
         let held = self.view_for(&mut call, consistency, |rights| rights.read(range)).await?;
         self.shared.metrics.ranges.inc();
         if held.holds(range) {
@@ -401,7 +400,9 @@ impl MemberApi for MemberHandle {
 
     async fn hash(&self) -> Result<Read<u32>, RequestError> {
         let began = Instant::now();
-        let hash = self.read(Consistency::Serializable, true, |view| view.hash_content().map(fold)).await?;
+        let hash = self
+            .read(Consistency::Serializable, ReadCost::Slow, |view| view.hash_content().map(fold))
+            .await?;
         self.shared.metrics.hash_seconds.observe(began.elapsed().as_secs_f64());
         Ok(hash)
     }
@@ -417,7 +418,7 @@ impl MemberApi for MemberHandle {
         let began = Instant::now();
         let read = match self.shared.held_view()? {
             HeldView { view, held: None } => {
-                read_view(view, true, move |view| view.hash_kv(revision)).await?
+                read_view(view, ReadCost::Slow, move |view| view.hash_kv(revision)).await?
             }
             _ => self.hash_all_shards(revision).await?,
         };

@@ -97,7 +97,8 @@ impl MemberHandle {
     /// The keys of a lease in the cluster that leads, because the copy may lack some.
     pub(super) fn lease_keys_in_move(&self, id: LeaseId) -> Answer<'_, Vec<Bytes>> {
         let at_source = move |_| async move {
-            Ok(Ok(self.source().time_to_live(id, true).await?.unwrap_or_default().keys))
+            let with_keys = true;
+            Ok(Ok(self.source().time_to_live(id, with_keys).await?.unwrap_or_default().keys))
         };
         Box::pin(async move { front::ask(&MoveHost(self), at_source, || self.own_attached_keys(id)).await? })
     }

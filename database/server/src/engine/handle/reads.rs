@@ -22,7 +22,7 @@ impl MemberHandle {
         self.shared.alarms.check_read()?;
         if self.shared.moving.is_active() {
             if let Some(view) = self.last_copy_for(consistency, |rights| rights.read(&request.range))? {
-                return read_view(view, is_slow_range(&request), move |view| view.range(&request)).await;
+                return read_view(view, ReadCost::of_range(&request), move |view| view.range(&request)).await;
             }
             let at_source = || self.source().range(&request).boxed();
             if let Some(read) =
@@ -34,7 +34,8 @@ impl MemberHandle {
             consistency = Consistency::Serializable;
         }
 
-        let mut call = self.follow(&*self.shared, |shared| Call::range(shared, &request.range, consistency));
+        let mut call =
+            self.begin_call(&*self.shared, |shared| Call::range(shared, &request.range, consistency));
         // A read that is not pageable visits every key of its range. If it is slow, it is reported
         // with the number of those keys, and not of the keys that it returns.
         let visits_all = !request.is_pageable();
@@ -48,7 +49,8 @@ impl MemberHandle {
                 break Box::pin(self.gather_range(request, consistency)).await;
             }
             let asked = request.clone();
-            let read = read_view(held.view, is_slow_range(&request), move |view| view.range(&asked)).await;
+            let read =
+                read_view(held.view, ReadCost::of_range(&request), move |view| view.range(&asked)).await;
             if !wait.repeats(&self.shared, read.as_ref().err()).await {
                 break read;
             }
@@ -71,7 +73,7 @@ impl MemberHandle {
             if let Some(view) =
                 self.last_copy_for(consistency, |rights| rights.txn(&request, &|_| Vec::new()))?
             {
-                return read_view(view, is_slow_txn(&request), move |view| view.txn(&request)).await;
+                return read_view(view, ReadCost::of_txn(&request), move |view| view.txn(&request)).await;
             }
             let at_source = || self.source().txn(&request).boxed();
             if let Some(read) = self
@@ -84,7 +86,7 @@ impl MemberHandle {
             consistency = Consistency::Serializable;
         }
 
-        let mut call = self.follow(&*self.shared, |shared| Call::read_txn(shared, &request, consistency));
+        let mut call = self.begin_call(&*self.shared, |shared| Call::read_txn(shared, &request, consistency));
         let request = Arc::new(request);
         let mut wait = RepairWait::default();
         let read = loop {
@@ -99,7 +101,7 @@ impl MemberHandle {
             let read = move |view: &StoreView| {
                 view.txn(&asked).map(|response| (Tally::of_read(&asked, &response), response))
             };
-            let read = read_view(view, is_slow_txn(&request), read).await;
+            let read = read_view(view, ReadCost::of_txn(&request), read).await;
             if !wait.repeats(&self.shared, read.as_ref().err()).await {
                 break read;
             }
@@ -112,18 +114,38 @@ impl MemberHandle {
     }
 }
 
-/// Reads a view. With `is_slow` another thread does it: this one serves connections.
+/// How long a read may take, which decides the thread that does it.
+#[derive(Clone, Copy)]
+pub(crate) enum ReadCost {
+    /// The caller's thread reads.
+    Quick,
+    /// Another thread reads, because the caller's serves connections.
+    Slow,
+}
+
+impl ReadCost {
+    fn of_range(request: &RangeRequest) -> ReadCost {
+        if is_slow_range(request) { ReadCost::Slow } else { ReadCost::Quick }
+    }
+
+    fn of_txn(txn: &TxnRequest) -> ReadCost {
+        if is_slow_txn(txn) { ReadCost::Slow } else { ReadCost::Quick }
+    }
+}
+
+/// Reads a view, and returns the result with the view's revision.
 pub(crate) async fn read_view<T: Send + 'static>(
     view: Arc<StoreView>,
-    is_slow: bool,
+    cost: ReadCost,
     read: impl FnOnce(&StoreView) -> Result<T, StoreError> + Send + 'static,
 ) -> Result<Read<T>, RequestError> {
     let revision = view.revision();
-    let response = if is_slow {
-        let reading = tokio::task::spawn_blocking(move || read(&view));
-        reading.await.map_err(|error| RequestError::Internal(format!("the read failed: {error}")))?
-    } else {
-        read(&view)
+    let response = match cost {
+        ReadCost::Quick => read(&view),
+        ReadCost::Slow => {
+            let reading = tokio::task::spawn_blocking(move || read(&view));
+            reading.await.map_err(|error| RequestError::Internal(format!("the read failed: {error}")))?
+        }
     };
     Ok(Read { revision, response: response? })
 }

@@ -18,7 +18,7 @@ use synod_machine::NodeId;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{HistoryLimits, KeyRange, RangeRequest, Revision, StoreError};
 
-use super::{MemberHandle, read_view};
+use super::{MemberHandle, ReadCost, read_view};
 use crate::engine::state::clients::ClientResponse;
 use crate::engine::state::shards::{HeldView, LACKS_ROOM, ShardsState};
 use crate::member_api::{Consistency, RequestError};
@@ -56,7 +56,7 @@ impl MemberHandle {
         let view = held.view.clone();
         let bytes = self.counted_bytes(&map).await;
         // Measuring may read all keys, so it runs on another thread.
-        let measured = read_view(view, true, move |_| {
+        let measured = read_view(view, ReadCost::Slow, move |_| {
             measure(&held, &map, bytes, past, &mut list.shards)?;
             Ok(list)
         });
@@ -135,7 +135,7 @@ impl MemberHandle {
         if !held.holds_span(&span) {
             return Err(ShardError::NotHeld.into());
         }
-        Ok(read_view(held.view, true, move |view| read(view, &span)).await?.response)
+        Ok(read_view(held.view, ReadCost::Slow, move |view| read(view, &span)).await?.response)
     }
 
     /// Sets the mode of the planner if one is given, and returns the mode.
@@ -281,7 +281,8 @@ fn measure(
     let Some((since, revision)) = past else { return Ok(()) };
     let view = &held.view;
     let from = (revision + 1).max(view.revision() - SAMPLE_REVISIONS_MAX).max(view.compacted());
-    let sample = view.history(&KeyRange::all(), from, false, SAMPLE_LIMITS)?;
+    let with_prev_kv = false;
+    let sample = view.history(&KeyRange::all(), from, with_prev_kv, SAMPLE_LIMITS)?;
     let revisions_per_second = (view.revision() - revision) as f64 / since.elapsed().as_secs_f64().max(1.0);
     // Each event of the sample stands for this many changes per second. At 100 revisions a second,
     // a sample of 500 revisions covers 5 s, so each event counts as 0.2.

@@ -39,10 +39,6 @@ const CHECK_APPLIED_EVERY: Duration = Duration::from_millis(5);
 /// The attempts at a hash. A compaction or a change of the shard map during one may make it fail.
 const ATTEMPTS_MAX: usize = 3;
 
-/// The answers without a sum. One with a sum is `Some(Some(sum))`.
-const STILL_WORKING: Answer = None;
-const REFUSED: Answer = Some(None);
-
 /// Answers the questions of other members, until this one stops.
 pub async fn answer_questions(handle: MemberHandle) {
     let Some(mut waiting) = handle.shared.shards.questions.take_arrivals() else { return };
@@ -52,14 +48,13 @@ pub async fn answer_questions(handle: MemberHandle) {
         let permit = Arc::clone(&permits).try_acquire_owned();
         tokio::spawn(async move {
             let send = |answer: Answer| handle.send_frame(peer, (ANSWER_FRAME, (id, answer)).to_bytes());
-            let Ok(_permit) = permit else { return send(REFUSED) };
+            let Ok(_permit) = permit else { return send(Answer::Refused) };
             let mut sum = std::pin::pin!(handle.sum_for_peer(point, keys));
             let mut ticks = interval(WORKING_EVERY);
             loop {
                 tokio::select! {
-                    // Without a sum, this is `REFUSED`.
-                    sum = &mut sum => return send(Some(sum)),
-                    _ = ticks.tick() => send(STILL_WORKING),
+                    sum = &mut sum => return send(sum.map_or(Answer::Refused, Answer::Sum)),
+                    _ = ticks.tick() => send(Answer::StillWorking),
                 }
             }
         });
@@ -153,9 +148,9 @@ impl MemberHandle {
         loop {
             let Ok(Some(answer)) = timeout(PATIENCE, answers.recv()).await else { return None };
             match answer {
-                STILL_WORKING => {}
-                REFUSED => return None,
-                Some(Some(sum)) => return Some(sum),
+                Answer::StillWorking => {}
+                Answer::Refused => return None,
+                Answer::Sum(sum) => return Some(sum),
             }
         }
     }

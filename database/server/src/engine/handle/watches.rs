@@ -68,7 +68,8 @@ impl WatchControls for Controls {
     }
 
     fn taken(&mut self) {
-        self.take(false);
+        let is_awaited = false;
+        self.take(is_awaited);
     }
 }
 

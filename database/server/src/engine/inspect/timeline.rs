@@ -95,6 +95,13 @@ pub enum Stage {
     Read,
 }
 
+/// The request whose time is split into stages.
+#[derive(Clone, Copy)]
+enum Timed {
+    Change { id: Option<u64> },
+    Read,
+}
+
 #[derive(Default)]
 pub struct Timeline(Mutex<VecDeque<Mark>>);
 
@@ -109,21 +116,19 @@ impl Timeline {
 
     /// Splits the time of a change. Its `id` is known only if it was answered.
     pub fn of_change(&self, began: Instant, ended: Instant, id: Option<u64>) -> Vec<(Stage, Duration)> {
-        self.split(began, ended, id, false)
+        self.split(began, ended, Timed::Change { id })
     }
 
     /// Splits the time until a linearizable read was allowed.
     pub fn of_read(&self, began: Instant, ended: Instant) -> Vec<(Stage, Duration)> {
-        self.split(began, ended, None, true)
+        self.split(began, ended, Timed::Read)
     }
 
-    fn split(
-        &self,
-        began: Instant,
-        ended: Instant,
-        id: Option<u64>,
-        is_read: bool,
-    ) -> Vec<(Stage, Duration)> {
+    fn split(&self, began: Instant, ended: Instant, request: Timed) -> Vec<(Stage, Duration)> {
+        let id = match request {
+            Timed::Change { id } => id,
+            Timed::Read => None,
+        };
         let Lifetime { marks, is_cut } = self.lifetime(began, ended, id);
         // The position of the mark whose round has committed the request. It is the last that fits,
         // because a proposal that was sent again may be committed after later ones.
@@ -142,7 +147,7 @@ impl Timeline {
             let stage = match committed {
                 Some(committed) if number >= committed => Stage::Apply,
                 _ if number < led_from => Stage::Leader,
-                _ if is_read => Stage::Confirm,
+                _ if matches!(request, Timed::Read) => Stage::Confirm,
                 _ if mark.durable < index && index <= mark.last => Stage::Disk,
                 _ => Stage::Replication,
             };

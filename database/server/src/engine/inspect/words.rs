@@ -41,16 +41,18 @@ impl Words {
     /// message.
     pub fn input(&self, input: &Input<Node>, received: Option<FrameId>) -> Item {
         match input {
-            Input::Start { .. } => item("start", String::new(), false),
+            Input::Start { .. } => item("start", String::new()),
             Input::Receive { from, message } => {
                 Item { frame: received.map(frame), ..self.message("receive", *from, message) }
             }
-            Input::Fire(timer) => item("fire", self.named(timer), true),
-            Input::Command { command, .. } => item("command", self.command(command), is_routine(command)),
-            Input::Durable(ticket) => Item { number: ticket.0, ..item("durable", String::new(), true) },
+            Input::Fire(timer) => routine_item("fire", self.named(timer)),
+            Input::Command { command, .. } => {
+                Item { routine: is_routine(command), ..item("command", self.command(command)) }
+            }
+            Input::Durable(ticket) => Item { number: ticket.0, ..routine_item("durable", String::new()) },
             // The `Debug` form of an operation has its value.
             Input::Done(Done::Decided { decided, .. }) => {
-                item("done", format!("decided {}", self.operation(&decided.operation)), true)
+                routine_item("done", format!("decided {}", self.operation(&decided.operation)))
             }
             Input::Done(done) => {
                 // All results but these are routine. For the traffic of shards, the message that
@@ -59,10 +61,10 @@ impl Words {
                     done,
                     Done::Applied(_) | Done::Restored { .. } | Done::Listed(_) | Done::Snapshot(_)
                 );
-                item("done", self.named(done), !matters)
+                Item { routine: !matters, ..item("done", self.named(done)) }
             }
             Input::Link { peer, up } => {
-                Item { peer: peer.0, number: u64::from(*up), ..item("link", String::new(), true) }
+                Item { peer: peer.0, number: u64::from(*up), ..routine_item("link", String::new()) }
             }
         }
     }
@@ -85,16 +87,19 @@ impl Words {
                     }
                     write => self.named(write),
                 };
-                Some(Item { number: ticket.0, ..item("write", text, false) })
+                Some(Item { number: ticket.0, ..item("write", text) })
             }
             Effect::Work(Job::Apply { entries, .. }) => {
-                Some(item("work", format!("apply {}", self.entries(entries)), false))
+                Some(item("work", format!("apply {}", self.entries(entries))))
             }
-            Effect::Work(Job::Read { .. }) => Some(item("work", "allow a read".to_owned(), true)),
-            Effect::Work(job) => Some(item("work", self.named(job), !matches!(job, Job::Snapshot(_)))),
-            Effect::Emit(event) => Some(item("event", self.named(event), false)),
+            Effect::Work(Job::Read { .. }) => Some(routine_item("work", "allow a read".to_owned())),
+            Effect::Work(job) => {
+                let routine = !matches!(job, Job::Snapshot(_));
+                Some(Item { routine, ..item("work", self.named(job)) })
+            }
+            Effect::Emit(event) => Some(item("event", self.named(event))),
             Effect::Note { name, value } => {
-                Some(Item { number: *value, ..item("note", (*name).to_owned(), true) })
+                Some(Item { number: *value, ..routine_item("note", (*name).to_owned()) })
             }
             Effect::Reply { .. } | Effect::Arm { .. } | Effect::Disarm(_) | Effect::Forget { .. } => None,
         };
@@ -117,7 +122,7 @@ impl Words {
     }
 
     fn message(&self, kind: &str, peer: NodeId, message: &Message) -> Item {
-        let (message_kind, is_routine) = match message {
+        let (message_kind, routine) = match message {
             Message::Raft(message) => (
                 message.name(),
                 matches!(message, raft::Message::Heartbeat { .. } | raft::Message::Alive { .. }),
@@ -139,7 +144,7 @@ impl Words {
             }
             message => self.named(message),
         };
-        Item { peer: peer.0, message_kind: message_kind.to_owned(), ..item(kind, text, is_routine) }
+        Item { peer: peer.0, message_kind: message_kind.to_owned(), routine, ..item(kind, text) }
     }
 
     fn entries(&self, entries: &[Entry]) -> String {
@@ -238,8 +243,13 @@ impl Words {
     }
 }
 
-fn item(kind: &str, text: String, routine: bool) -> Item {
-    Item { kind: kind.to_owned(), text, routine, ..Item::default() }
+/// An item that is not routine.
+fn item(kind: &str, text: String) -> Item {
+    Item { kind: kind.to_owned(), text, ..Item::default() }
+}
+
+fn routine_item(kind: &str, text: String) -> Item {
+    Item { routine: true, ..item(kind, text) }
 }
 
 /// Whether a command changes nothing. A client's read is recorded as a request of its own.

@@ -1,9 +1,9 @@
 //! The connections to the source's members, and the meaning of their errors.
 //!
 //! Most calls use one *shared* connection, preferably to the source's leader. Three methods return
-//! it. `any` opens it if necessary, `shared` also checks that it leads to the right cluster, and
-//! `established` makes that check but never opens it. A call that seems to have lost its member
-//! drops the shared connection, so that the next call opens another.
+//! it. `shared_unchecked` opens it if necessary, `shared_checked` also checks that it leads to the
+//! right cluster, and `shared_if_open` makes that check but never opens it. A call that seems to
+//! have lost its member drops the shared connection, so that the next call opens another.
 
 use std::error::Error;
 use std::fmt;
@@ -190,6 +190,13 @@ impl Connection {
     }
 }
 
+/// The role of the member to which a new connection should lead.
+#[derive(Clone, Copy)]
+pub enum Prefer {
+    Leader,
+    Follower,
+}
+
 /// The connection that most calls share, and the means to open others.
 pub struct Connections {
     pub options: FollowOptions,
@@ -221,10 +228,11 @@ impl Connections {
         }
     }
 
-    /// Opens a connection. It tries all members at once, and prefers the leader if `to_leader` is
-    /// set, and otherwise a follower. As a last resort it returns a member of another cluster,
-    /// which [`Connections::check`] reveals.
-    pub async fn open(&self, to_leader: bool) -> Result<Arc<Connection>, MoveError> {
+    /// Opens a connection. It tries all members at once, and takes one with the preferred role if
+    /// it can. As a last resort it returns a member of another cluster, which
+    /// [`Connections::check`] reveals.
+    pub async fn open(&self, preferred: Prefer) -> Result<Arc<Connection>, MoveError> {
+        let wants_leader = matches!(preferred, Prefer::Leader);
         let mut attempts = FuturesUnordered::new();
         for member in self.options.members.iter().cloned() {
             let name = member.name().to_owned();
@@ -250,7 +258,7 @@ impl Connections {
                 }
                 // A member of another cluster never replaces an earlier fallback.
                 Ok(found) if self.check(&found).is_err() => fallback = fallback.or(Some(found)),
-                Ok(found) if found.was_leader() == to_leader => return Ok(found.into()),
+                Ok(found) if found.was_leader() == wants_leader => return Ok(found.into()),
                 Ok(found) => {
                     // It will do, so a member with the preferred role gets only a little more time.
                     fallback = Some(found);
@@ -285,7 +293,7 @@ impl Connections {
     }
 
     /// The shared connection, whatever its cluster. It is opened if necessary.
-    pub async fn any(&self) -> Result<Arc<Connection>, MoveError> {
+    pub async fn shared_unchecked(&self) -> Result<Arc<Connection>, MoveError> {
         if let Some(connection) = self.current() {
             return Ok(connection);
         }
@@ -303,15 +311,15 @@ impl Connections {
             _ => {}
         }
 
-        let opened = self.open(true).await;
+        let opened = self.open(Prefer::Leader).await;
         *self.lock() = opened.clone().ok();
         *failure = opened.clone().err().map(|error| (Instant::now(), error));
         opened
     }
 
     /// The shared connection to the source.
-    pub async fn shared(&self) -> Result<Arc<Connection>, MoveError> {
-        let connection = self.any().await?;
+    pub async fn shared_checked(&self) -> Result<Arc<Connection>, MoveError> {
+        let connection = self.shared_unchecked().await?;
         if let Err(error) = self.check(&connection) {
             self.forget(&connection);
             return Err(error);
@@ -321,7 +329,7 @@ impl Connections {
 
     /// The shared connection to the source, if it is open. A change must leave at once, while its
     /// permission is fresh.
-    pub fn established(&self) -> Result<Arc<Connection>, MoveError> {
+    pub fn shared_if_open(&self) -> Result<Arc<Connection>, MoveError> {
         let Some(connection) = self.current() else {
             return Err(MoveError::NotSent("the connection to the source is lost".to_owned()));
         };

@@ -6,8 +6,8 @@
 //! requests that only a standby makes. The *patience* is the usual timeout of a call.
 //!
 //! Most calls use one *shared* connection, which prefers the source's leader. A hash and a snapshot
-//! open one of their own, which prefers a follower (`open(false)`). The *copy* is this cluster's
-//! copy of the source's data.
+//! open one of their own, which prefers a follower. The *copy* is this cluster's copy of the
+//! source's data.
 
 mod clients;
 mod connection;
@@ -47,7 +47,7 @@ use synod_storage::mvcc::{
 };
 use tonic::Code;
 
-use self::connection::{Connection, Connections};
+use self::connection::{Connection, Connections, Prefer};
 pub use self::connection::{Dial, DialError, FollowOptions, Login};
 pub use self::saved_copy::SavedFile;
 pub use self::spool::FileSpool;
@@ -69,7 +69,7 @@ const GAP_MAX: std::time::Duration = std::time::Duration::from_millis(2);
 /// Makes a call on a connection, by default the shared one, with a multiple of the usual patience.
 macro_rules! call {
     ($etcd:expr, $Client:ident.$method:ident($request:expr)) => {
-        call!($etcd, &$etcd.connections.shared().await?, USUAL, $Client.$method($request))
+        call!($etcd, &$etcd.connections.shared_checked().await?, USUAL, $Client.$method($request))
     };
     ($etcd:expr, $connection:expr, $times:expr, $Client:ident.$method:ident($request:expr)) => {{
         let connection: &Arc<Connection> = $connection;
@@ -189,7 +189,7 @@ impl Etcd {
     pub async fn range(&self, request: &RangeRequest) -> Result<Read<RangeResponse>, MoveError> {
         let found = call!(
             self,
-            &self.connections.shared().await?,
+            &self.connections.shared_checked().await?,
             LONG,
             KvClient.range(convert::range_request(request))
         )?;
@@ -218,7 +218,7 @@ impl Etcd {
 
     /// The shared connection, after its member has made a linearizable read.
     pub async fn current_member(&self) -> Result<Arc<Connection>, MoveError> {
-        let connection = self.connections.shared().await?;
+        let connection = self.connections.shared_checked().await?;
         self.revision_at(&connection).await?;
         Ok(connection)
     }
@@ -297,13 +297,13 @@ impl Source for Etcd {
     type Watch = watches::Feed;
 
     async fn connect(&self) -> Result<(), MoveError> {
-        self.connections.shared().await.map(drop)
+        self.connections.shared_checked().await.map(drop)
     }
 
     async fn status(&self) -> Result<SourceStatus, MoveError> {
         let status = call!(
             self,
-            &self.connections.any().await?,
+            &self.connections.shared_unchecked().await?,
             USUAL,
             MaintenanceClient.status(pb::StatusRequest {})
         )?;
@@ -317,9 +317,11 @@ impl Source for Etcd {
     }
 
     async fn revision(&self) -> Result<Revision, MoveError> {
-        match self.revision_at(&self.connections.shared().await?).await {
+        match self.revision_at(&self.connections.shared_checked().await?).await {
             // The connection or its token may have ended while it was not used.
-            Err(error) if error.is_unsent() => self.revision_at(&self.connections.shared().await?).await,
+            Err(error) if error.is_unsent() => {
+                self.revision_at(&self.connections.shared_checked().await?).await
+            }
             result => result,
         }
     }
@@ -335,7 +337,7 @@ impl Source for Etcd {
     }
 
     async fn execute(&self, operation: &Operation) -> Result<Executed, MoveError> {
-        self.send(&self.connections.established()?, operation).await.map_err(as_store_error)
+        self.send(&self.connections.shared_if_open()?, operation).await.map_err(as_store_error)
     }
 
     /// etcd reorders the calls that it reads together, so there is a wait after each *group*, a run
@@ -346,7 +348,7 @@ impl Source for Etcd {
     /// two calls apart, and is quick because it needs no sync. It would overtake part of a larger
     /// group, so it is not used there.
     async fn execute_in_order(&self, operations: &[Operation]) -> Vec<Result<Executed, MoveError>> {
-        let to = match self.connections.established() {
+        let to = match self.connections.shared_if_open() {
             Ok(connection) => connection,
             Err(error) => return vec![Err(error)],
         };
@@ -411,17 +413,19 @@ impl Source for Etcd {
     }
 
     async fn lease(&self, id: LeaseId) -> Result<Option<(i64, Vec<Bytes>)>, MoveError> {
-        Ok(self.time_to_live(id, true).await?.map(|lease| (lease.granted_seconds, lease.keys)))
+        let with_keys = true;
+        Ok(self.time_to_live(id, with_keys).await?.map(|lease| (lease.granted_seconds, lease.keys)))
     }
 
     async fn lease_seconds(&self, id: LeaseId) -> Result<Option<i64>, MoveError> {
-        Ok(self.time_to_live(id, false).await?.map(|lease| lease.granted_seconds))
+        let with_keys = false;
+        Ok(self.time_to_live(id, with_keys).await?.map(|lease| lease.granted_seconds))
     }
 
     async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError> {
         let requests: Vec<_> = ids.iter().map(|id| pb::LeaseKeepAliveRequest { id: *id }).collect();
         let connections = &self.connections;
-        let connection = &connections.shared().await?;
+        let connection = &connections.shared_checked().await?;
         let mut stream = call!(
             self,
             connection,
@@ -456,7 +460,7 @@ impl Source for Etcd {
     async fn hash(&self) -> Result<SourceHash, MoveError> {
         // A member's writes wait while it hashes. At a follower, that delays none of this cluster's
         // requests, which go to the leader.
-        let follower = &self.connections.open(false).await?;
+        let follower = &self.connections.open(Prefer::Follower).await?;
         if self.is_standby() {
             let mut request = self.question();
             request.wants_hash = true;
@@ -486,7 +490,7 @@ impl Source for Etcd {
     }
 
     async fn snapshot(&self) -> Result<Snapshot<Self::History>, MoveError> {
-        let follower = self.connections.open(false).await?;
+        let follower = self.connections.open(Prefer::Follower).await?;
         self.connections.check(&follower)?;
         self.revision_at(&follower).await?;
         snapshot::download(&self.connections, follower, self.directory.clone()).await
@@ -509,9 +513,9 @@ impl Source for Etcd {
         // A sign of life may go to any cluster at the address. A primary that was restored has
         // another id, and must learn of its standby all the same.
         let to = if request.is_sign_of_life() {
-            self.connections.any().await?
+            self.connections.shared_unchecked().await?
         } else {
-            self.connections.shared().await?
+            self.connections.shared_checked().await?
         };
         let (_, primary) = self.exchange_at(&to, patience, request).await?;
         Ok(primary)

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use synod_database::codec::Codec;
 use synod_database::shard_map::SpanSet;
 use synod_storage::mvcc::Revision;
@@ -52,9 +52,35 @@ impl Question {
     }
 }
 
-/// `None` says that the member still works on the question. `Some(None)` is a refusal, such as from
-/// a member that lacks the keys or the revisions. Otherwise it is the sum.
-pub type Answer = Option<Option<u64>>;
+/// What a member says about a question.
+#[derive(Clone, Copy)]
+pub enum Answer {
+    /// Another answer will follow.
+    StillWorking,
+    /// The member gives no sum, as when it lacks the keys or the revisions.
+    Refused,
+    Sum(u64),
+}
+
+/// In a frame, an answer has the binary form of two nested options.
+impl Codec for Answer {
+    fn encode(&self, out: &mut impl BufMut) {
+        let nested = match *self {
+            Answer::StillWorking => None,
+            Answer::Refused => Some(None),
+            Answer::Sum(sum) => Some(Some(sum)),
+        };
+        nested.encode(out);
+    }
+
+    fn decode(bytes: &mut Bytes) -> Option<Answer> {
+        Some(match <Option<Option<u64>>>::decode(bytes)? {
+            None => Answer::StillWorking,
+            Some(None) => Answer::Refused,
+            Some(Some(sum)) => Answer::Sum(sum),
+        })
+    }
+}
 
 /// The questions of this member and of the others.
 pub struct Questions {

@@ -82,13 +82,22 @@ impl Shared {
     }
 }
 
-/// Ends a member that has learned of its loss, and whose guard has its new condition. `sets_aside`
-/// says that its next start must be in a new directory.
-pub fn begin(shared: &Shared, data_dir: &Path, reason: &str, sets_aside: bool) {
+/// Where a member that has lost data starts again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum NextStart {
+    InSameDirectory,
+    /// The present directory is set aside.
+    InNewDirectory,
+}
+
+/// Ends a member that has learned of its loss, and whose guard has its new condition.
+pub fn begin(shared: &Shared, data_dir: &Path, reason: &str, next_start: NextStart) {
     end_for_restart(shared, reason, || {
         shared.lives.save()?;
         match Membership::read(data_dir)? {
-            Some(membership) if sets_aside => set_aside::prepare(data_dir, &membership),
+            Some(membership) if next_start == NextStart::InNewDirectory => {
+                set_aside::prepare(data_dir, &membership)
+            }
             _ => Ok(()),
         }
     });

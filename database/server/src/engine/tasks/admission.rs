@@ -24,8 +24,9 @@ use synod_machine::NodeId;
 use synod_transport::Greeter;
 
 use crate::engine::handle::MemberHandle;
+use crate::engine::state::Shared;
+use crate::engine::state::recovery::{self, NextStart};
 use crate::engine::state::retries::Work;
-use crate::engine::state::{Shared, recovery};
 
 /// The first byte of a frame with a [`Sighting`]. The node's messages begin with their version,
 /// which is a small number.
@@ -90,8 +91,11 @@ impl Admission {
             }
             Verdict::Recover(loss) | Verdict::SetAside(loss) => {
                 let reason = describe_loss(&name(), loss);
-                let sets_aside = matches!(verdict, Verdict::SetAside(_));
-                recovery::begin(&self.shared, &self.config.data_dir, &reason, sets_aside);
+                let next_start = match verdict {
+                    Verdict::SetAside(_) => NextStart::InNewDirectory,
+                    _ => NextStart::InSameDirectory,
+                };
+                recovery::begin(&self.shared, &self.config.data_dir, &reason, next_start);
                 Err(reason)
             }
             Verdict::PeerHasLost(loss) => {

@@ -28,10 +28,11 @@ use synod_storage::mvcc::Operation;
 use self::meter::Meter;
 pub use self::shards::Reporter;
 use self::sweep_pace::SweepPace;
+use crate::engine::state::Shared;
 use crate::engine::state::clients::ClientResponse;
 use crate::engine::state::combiner::QueueWorker;
 use crate::engine::state::inputs::CoreInput;
-use crate::engine::state::{Shared, recovery};
+use crate::engine::state::recovery::{self, NextStart};
 use crate::metrics::signed;
 
 /// Consecutive jobs are merged into one batch until that has this many entries.
@@ -307,7 +308,8 @@ impl QueueWorker for Applier {
         if let Some(changes) = swept {
             self.sweep_pace.add_step(changes, began.elapsed());
         }
-        self.publish(false, began);
+        let is_write = false;
+        self.publish(is_write, began);
 
         let replica = &mut self.replica;
         self.shared.metrics.compacted_versions.inc_by(replica.take_swept_versions());
@@ -334,7 +336,7 @@ fn publish_damage(replica: &Replica<Engine>, shared: &Shared, data_dir: &Path) {
     if report.must_recover && shared.raft_status().leader.is_some() && shared.failure().borrow().is_none() {
         let reason =
             format!("the disk has lost {}, and the other members have compacted it", report.damage.first);
-        recovery::begin(shared, data_dir, &reason, true);
+        recovery::begin(shared, data_dir, &reason, NextStart::InNewDirectory);
     }
     shared.damage.publish(report, &shared.metrics);
 }

@@ -48,7 +48,8 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
             store.release_files();
             space.measure_files(data_dir, &store.views);
             space.check_mounts(data_dir);
-            reserve.balance_inodes(false);
+            let is_stuck = false;
+            reserve.balance_inodes(is_stuck);
             if let Err(error) = reserve.keep()
                 && !has_warned
             {

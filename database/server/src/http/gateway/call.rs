@@ -56,9 +56,11 @@ impl Call {
             }
         });
         let mut http = Connection::client(Limits::default());
+        let is_tls = false;
         let mut head =
-            CallHead::new(path, false, "gateway", USER_AGENT).requiring_leader(metadata.requires_leader);
-        let stream = http.call(&mut head, false, |out| out.extend_from_slice(message));
+            CallHead::new(path, is_tls, "gateway", USER_AGENT).requiring_leader(metadata.requires_leader);
+        let is_last_message = false;
+        let stream = http.call(&mut head, is_last_message, |out| out.extend_from_slice(message));
         Call {
             wire: Wire::new(client, http, BytesMut::new()),
             stream: stream.expect("a new connection takes a call"),

@@ -61,18 +61,18 @@ impl<B: MemberApi> Gateway<B> {
             return websocket::handshake(method, headers);
         }
         let answer = if method != ::http::Method::POST && find(uri.path()).is_some() {
-            Answer::refusal(&Status::unimplemented("Method Not Allowed"), false)
+            Answer::refusal(&Status::unimplemented("Method Not Allowed"))
         } else if let Some(called) = find(uri.path())
             && self.is_announced_too_large(called, headers)
         {
-            Answer::refusal(&errors::REQUEST_TOO_LARGE.status(), called.kind() != Kind::Unary)
+            Answer::refusal_of_call(&errors::REQUEST_TOO_LARGE.status(), called.kind() != Kind::Unary)
         } else {
             match metadata::deadline(headers, Instant::now()) {
                 Ok(deadline) if self.dispatch.edge.backend.takes_tickets() => {
                     return Box::pin(self.negotiate(uri.path(), headers, deadline, input)).await;
                 }
                 Ok(deadline) => self.call(uri.path(), Metadata::read(headers), deadline, input).await,
-                Err(status) => Answer::refusal(&status, false),
+                Err(status) => Answer::refusal(&status),
             }
         };
         answer.into_response()
@@ -91,7 +91,7 @@ impl<B: MemberApi> Gateway<B> {
     /// Makes a call, and waits for its first response, because that decides the HTTP status.
     async fn call(&self, path: &str, metadata: Metadata, deadline: Option<Instant>, input: Input) -> Answer {
         let Some(method) = find(path) else {
-            return Answer::refusal(&Status::not_found("Not Found"), false);
+            return Answer::refusal(&Status::not_found("Not Found"));
         };
         let is_stream = method.kind() != Kind::Unary;
         let first = async {
@@ -107,8 +107,8 @@ impl<B: MemberApi> Gateway<B> {
             Ok(Some((response, _))) => Answer::Whole(StatusCode::OK, response),
             // The stream has ended without any response.
             Ok(None) if is_stream => Answer::Stream(iter([]).boxed()),
-            Ok(None) => Answer::refusal(&Status::internal("synod: the call has no response"), false),
-            Err(status) => Answer::refusal(&status, is_stream),
+            Ok(None) => Answer::refusal(&Status::internal("synod: the call has no response")),
+            Err(status) => Answer::refusal_of_call(&status, is_stream),
         }
     }
 }
@@ -135,8 +135,14 @@ impl Answer {
         Answer::Stream(iter([result(first)]).chain(rest).boxed())
     }
 
-    /// An error as the only object. Streaming calls have a form of their own for errors.
-    fn refusal(status: &Status, is_stream: bool) -> Answer {
+    /// An error as the only object, in the form for unary calls.
+    fn refusal(status: &Status) -> Answer {
+        Answer::Whole(http_status(status.code()), unary_error(status))
+    }
+
+    /// An error as the only object, in the form for this kind of call. Streaming calls have a form
+    /// of their own for errors.
+    fn refusal_of_call(status: &Status, is_stream: bool) -> Answer {
         let error = if is_stream { stream_error(status) } else { unary_error(status) };
         Answer::Whole(http_status(status.code()), error)
     }

@@ -53,14 +53,14 @@ impl<B: MemberApi> Gateway<B> {
             }
             Err(status) if status.code() == Code::Unauthenticated => {
                 self.dispatch.reject(RpcMethod::Authenticate, &status);
-                (Answer::refusal(&status, false), None)
+                (Answer::refusal(&status), None)
             }
             // While authentication is disabled, other methods than Authenticate need no login.
             Err(status) if !is_login && status.message() == AUTH_NOT_ENABLED.text => {
                 let answer = self.call(path, metadata, deadline, input).await;
                 (ask_for_missing_user(answer), None)
             }
-            Err(status) => (Answer::refusal(&status, false), None),
+            Err(status) => (Answer::refusal(&status), None),
         };
         respond(answer, Negotiated::REJECTION, reply)
     }

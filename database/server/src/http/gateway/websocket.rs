@@ -145,7 +145,7 @@ async fn close(
         Ok(code) => code.map(|code| (code, "")),
         Err(Error::Capacity(_)) => {
             let is_stream = find(path).is_some_and(|method| method.kind() != Kind::Unary);
-            let refusal = super::Answer::refusal(&errors::REQUEST_TOO_LARGE.status(), is_stream);
+            let refusal = super::Answer::refusal_of_call(&errors::REQUEST_TOO_LARGE.status(), is_stream);
             socket.send_all(&mut refusal.into_stream().map(|refusal| Ok(Message::text(refusal)))).await?;
             Some((CloseCode::Size, errors::REQUEST_TOO_LARGE.text))
         }

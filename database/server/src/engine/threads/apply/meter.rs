@@ -52,6 +52,13 @@ struct Arrival {
     reported_at: Option<Instant>,
 }
 
+/// How the arrival of a snapshot has ended.
+#[derive(Clone, Copy)]
+enum ArrivalEnd {
+    Installed,
+    GivenUp,
+}
+
 impl Arrival {
     fn report(&self, now: Instant, what: &str) {
         let from = format!("{:x}", self.from.0);
@@ -91,7 +98,7 @@ impl Meter {
             Job::Snapshot(raft::Job::Install { from, chunk, .. }) => {
                 // This is the first chunk of a snapshot, so any earlier one was given up.
                 if chunk.cursor.is_empty() {
-                    self.end_receiving(false);
+                    self.end_receiving(ArrivalEnd::GivenUp);
                 }
                 let first = Arrival { from: *from, began: now, bytes: 0, reported_at: None };
                 let arrival = self.receiving.get_or_insert(first);
@@ -104,7 +111,7 @@ impl Meter {
                 self.metrics.snapshot_applying.set(1);
             }
             // The member follows the log again, so the leader has given the snapshot up.
-            Job::Apply { entries, .. } if !entries.is_empty() => self.end_receiving(false),
+            Job::Apply { entries, .. } if !entries.is_empty() => self.end_receiving(ArrivalEnd::GivenUp),
             _ => {}
         }
     }
@@ -143,9 +150,9 @@ impl Meter {
             Done::Snapshot(raft::Done::Installed { next: None, .. }) => {
                 // The job with the last chunk makes the new store durable.
                 self.metrics.snapshot_sync_seconds.observe(took.as_secs_f64());
-                self.end_receiving(true);
+                self.end_receiving(ArrivalEnd::Installed);
             }
-            Done::Snapshot(raft::Done::Uninstallable { .. }) => self.end_receiving(false),
+            Done::Snapshot(raft::Done::Uninstallable { .. }) => self.end_receiving(ArrivalEnd::GivenUp),
             _ => {}
         }
     }
@@ -201,9 +208,10 @@ impl Meter {
         }
     }
 
-    fn end_receiving(&mut self, is_complete: bool) {
+    fn end_receiving(&mut self, how: ArrivalEnd) {
         let Some(arrival) = self.receiving.take() else { return };
         let now = Instant::now();
+        let is_complete = matches!(how, ArrivalEnd::Installed);
         let what = if is_complete { "received and saved database snapshot" } else { "gave up a snapshot" };
         arrival.report(now, what);
         let took = is_complete.then(|| now - arrival.began);
