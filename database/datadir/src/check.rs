@@ -25,6 +25,14 @@ use crate::log_reading::{ReadLog, read_log};
 use crate::membership::Membership;
 use crate::set_aside::set_diverged_aside;
 
+/// The kind of start for which a directory is checked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Start {
+    Ordinary,
+    /// The member goes on without what it has lost.
+    Forced,
+}
+
 /// A directory in which the member can start.
 pub(crate) struct Checked {
     /// `None` in a new directory.
@@ -46,12 +54,12 @@ pub(crate) struct Checked {
 /// # Errors
 /// The one with which a start would fail.
 pub fn check_directory(config: &MemberConfig) -> Result<(), StartError> {
-    Checked::of(config, false).map(drop)
+    Checked::of(config, Start::Ordinary).map(drop)
 }
 
 impl Checked {
-    /// Checks the directory. A member that `is_forced` goes on without what it has lost.
-    pub fn of(config: &MemberConfig, is_forced: bool) -> Result<Checked, StartError> {
+    /// Checks the directory.
+    pub fn of(config: &MemberConfig, start: Start) -> Result<Checked, StartError> {
         let directory = config.data_dir.join("member");
         set_diverged_aside(&config.data_dir)?;
         let known = Membership::read_if_sound(&directory)?;
@@ -80,6 +88,7 @@ impl Checked {
         evidence.committed = lives.committed;
         evidence.stopped_at = lives.stopped_at;
         let mut checked = Checked { identity, membership, lives, log, new_log: None, remnant: None, store };
+        let is_forced = start == Start::Forced;
         checked.new_log = checked.judge_log(config, &evidence, is_forced)?;
         Ok(checked)
     }

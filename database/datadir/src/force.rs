@@ -18,7 +18,7 @@ use synod_storage::kv::Space;
 use synod_storage::mvcc::meta_key;
 use synod_storage::wal::LogError;
 
-use crate::check::Checked;
+use crate::check::{Checked, Start};
 use crate::config::{MemberConfig, StartError};
 use crate::force_mark::{can_be_forced, mark};
 use crate::membership::{self, Membership};
@@ -33,14 +33,18 @@ pub type Survivors = BTreeMap<NodeId, Survivor>;
 /// # Errors
 /// When the member could not start either.
 pub fn data_to_force(config: &MemberConfig) -> Result<PeerData, StartError> {
-    let checked = Checked::of(config, true)?;
+    let checked = Checked::of(config, Start::Forced)?;
     let writes = checked.new_log.as_ref().map_or(&checked.log.found.writes, |new_log| &new_log.writes);
     // A crash can leave the store ahead of the log.
     let unusable = |source| StartError::Engine { path: config.data_dir.join("member/store"), source };
     let meta = |name: &[u8]| checked.store.get(Space::Meta, &meta_key(name)).map_err(unusable);
     let applied = LogEvidence::of_store(meta, Configuration::default())?.applied.last_included();
+
     let mut data = PeerData::default();
     data.last = Some(last_entry(writes).max(applied));
+    // `is_recovering` stands for any loss of data, and the next two flags are special cases of it.
+    // `is_waiting` says that the log has a read error, which may pass. `is_diverged` says that the
+    // member has committed entries since its loss.
     data.is_recovering = checked.lives.guard.condition != Condition::Sound;
     data.is_waiting = data.is_recovering && matches!(checked.log.damage, Some(LogError::Io { .. }));
     data.is_diverged = checked.lives.guard.condition == Condition::Diverged;
@@ -66,7 +70,7 @@ pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> R
         return Ok(false);
     }
     let directory = config.data_dir.join("member");
-    let checked = Checked::of(config, true)?;
+    let checked = Checked::of(config, Start::Forced)?;
     let DataDir { mut log, saved, replica, mut lives, .. } = open_checked(config, checked, |_| ())?;
     let mut members = config.listed();
     for url in members.values_mut().flat_map(|member| &mut member.peer_urls) {

@@ -7,7 +7,8 @@
 //! was removed.
 //!
 //! A member sends the same JSON to a node that asks about the cluster, with further fields about
-//! its own data ([`PeerData`]). The functions about a *text* write and read that answer.
+//! its own data ([`PeerData`]). The functions about a *text* write and read that answer. Each flag
+//! of `PeerData` is a field with the flag's name there, and a missing field counts as false.
 
 use std::fs;
 use std::io;

@@ -23,7 +23,7 @@ use synod_storage::mvcc::StoreError;
 use synod_storage::wal::directory::{Directory, DiskDirectory};
 use synod_storage::wal::{Log, LogOptions, RecordNumber, replace_damaged};
 
-use crate::check::Checked;
+use crate::check::{Checked, Start};
 use crate::config::{MemberConfig, StartError};
 use crate::free_space::Reserve;
 use crate::lives::LivesRecord;
@@ -75,8 +75,7 @@ pub fn open(
     let store = config.data_dir.join("member").join("store");
     let attempt = || {
         let on_commit = Arc::clone(&on_commit);
-        let is_forced = false;
-        open_checked(config, Checked::of(config, is_forced)?, move |took| on_commit(took))
+        open_checked(config, Checked::of(config, Start::Ordinary)?, move |took| on_commit(took))
     };
     // A read error may pass, so the attempt is repeated. After damage there is one last attempt, if
     // some tables of the store could be restored.

@@ -15,13 +15,13 @@ use crate::etcd_files::{EtcdFile, RestoreOptions, etcd_hash};
 use crate::free_space::bytes_on_disk;
 use crate::new_member::{self, STEP_ENTRIES};
 use crate::restore_error::{RestoreError, file_error};
-use crate::snapshot_file::SnapshotFile;
+use crate::snapshot_file::{HashCheck, SnapshotFile};
 
 /// The keys and leases of a snapshot, in a store that is removed with this value.
 pub struct Rehearsal {
     store: Store<FjallKv>,
     /// The entries of a file of etcd that only raise its revision. etcd's hash includes them.
-    marks: Vec<KeyChange>,
+    revision_bumps: Vec<KeyChange>,
     directory: TempDir,
 }
 
@@ -40,14 +40,14 @@ impl Rehearsal {
                 let importing = file.begin_import(engine, &mut Vec::new())?;
                 file.import_keys(importing, 0, &mut |_| ControlFlow::Continue(()))?
             }
-            None => SnapshotFile::open(path, true)?.restore(engine, directory.path(), None)?,
+            None => SnapshotFile::open(path, HashCheck::Required)?.restore(engine, directory.path(), None)?,
         };
         // The store never serves, so any configuration will do.
         let finished = founding.finish_with_engine(raft::Configuration::of([NodeId(1)]));
         let store = finished.and_then(|(_, engine)| Store::open(engine));
-        let marks = etcd_file.map(|file| file.marks.take()).unwrap_or_default();
+        let revision_bumps = etcd_file.map(|file| file.revision_bumps.take()).unwrap_or_default();
         let store = store.map_err(|error| file_error(path)(io::Error::other(error)))?;
-        Ok(Self { store, marks, directory })
+        Ok(Self { store, revision_bumps, directory })
     }
 
     /// Imports only the users and leases of a file of etcd, into memory.
@@ -96,7 +96,7 @@ impl Rehearsal {
     /// # Errors
     /// When the store does not have the revision, or the disk has no room to sort the changes.
     pub fn etcd_hash(&self, revision: i64) -> io::Result<u32> {
-        etcd_hash(&self.store.view(), &self.marks, revision, self.directory.path().to_owned())
+        etcd_hash(&self.store.view(), &self.revision_bumps, revision, self.directory.path().to_owned())
             .map_err(io::Error::other)
     }
 }

@@ -22,7 +22,7 @@ use crate::log_directory::LogDirectory;
 use crate::new_member;
 use crate::removal::{self, Proof};
 use crate::restore_error::{RestoreError, file_error, sync_directory};
-use crate::snapshot_file::SnapshotFile;
+use crate::snapshot_file::{HashCheck, SnapshotFile};
 
 /// Restores the member that `config` describes from a snapshot file, or from a file of etcd. Its
 /// cluster should have another id than the file's had, as `synod snapshot restore` gives it.
@@ -53,7 +53,7 @@ pub fn check_restorable(path: &Path) -> Result<(), RestoreError> {
     let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
     match EtcdFile::open(path, options, &mut Vec::new())? {
         Some(_) => Ok(()),
-        None => SnapshotFile::open(path, false).map(drop),
+        None => SnapshotFile::open(path, HashCheck::Skipped).map(drop),
     }
 }
 
@@ -116,7 +116,11 @@ pub fn restore_and_continue(
             notes.extend(warn_of_log(&file, path));
             Source::Etcd(file)
         }
-        None => Source::Synod(Box::new(SnapshotFile::open(path, !plan.options.skip_hash_check)?)),
+        None => {
+            let hash_check =
+                if plan.options.skip_hash_check { HashCheck::Skipped } else { HashCheck::Required };
+            Source::Synod(Box::new(SnapshotFile::open(path, hash_check)?))
+        }
     };
 
     let fresh = config.data_dir.join(removal::RESTORING);

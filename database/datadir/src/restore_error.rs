@@ -45,16 +45,16 @@ pub enum RestoreError {
 }
 
 impl RestoreError {
-    pub(crate) fn broken(path: &Path, found: &str) -> RestoreError {
+    pub(crate) fn of_content(path: &Path, found: &str) -> RestoreError {
         RestoreError::NoCopy { path: path.to_owned(), found: found.to_owned() }
     }
 
     /// The error when the store does not take the content of a file.
-    pub(crate) fn refused(path: &Path, error: StoreError) -> RestoreError {
+    pub(crate) fn of_store(path: &Path, error: StoreError) -> RestoreError {
         match error {
             // A full disk says nothing about the file.
             StoreError::Engine(_) => StartError::Store(error).into(),
-            error => RestoreError::broken(path, &error.to_string()),
+            error => RestoreError::of_content(path, &error.to_string()),
         }
     }
 }

@@ -154,7 +154,7 @@ pub fn revision_of(beginning: &[u8]) -> Result<Option<i64>, StoreError> {
 /// When the file cannot be restored there.
 #[doc(hidden)]
 pub fn unpack(path: &Path, directory: &Path) -> Result<Founding<FjallKv>, RestoreError> {
-    let mut file = SnapshotFile::open(path, true)?;
+    let mut file = SnapshotFile::open(path, HashCheck::Required)?;
     let engine = new_member::open_engine(directory)?;
     file.restore(engine, directory, None)
 }
@@ -162,6 +162,13 @@ pub fn unpack(path: &Path, directory: &Path) -> Result<Founding<FjallKv>, Restor
 /// The number of zeros that follow this many bytes.
 fn padding_bytes(bytes: u64) -> u64 {
     bytes.next_multiple_of(BLOCK_BYTES) - bytes
+}
+
+/// Whether the SHA-256 at the end of a snapshot must fit its bytes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HashCheck {
+    Required,
+    Skipped,
 }
 
 /// A snapshot file that is being read.
@@ -172,13 +179,13 @@ pub(crate) struct SnapshotFile {
     file_bytes: u64,
     /// The digest of all that was read.
     digest: digest::Context,
-    checks_hash: bool,
+    hash_check: HashCheck,
     /// Whether pages follow the chunks.
     pub(crate) is_divided: bool,
 }
 
 impl SnapshotFile {
-    pub(crate) fn open(path: &Path, checks_hash: bool) -> Result<Self, RestoreError> {
+    pub(crate) fn open(path: &Path, hash_check: HashCheck) -> Result<Self, RestoreError> {
         let opened = File::open(path).map_err(file_error(path))?;
         let file_bytes = opened.metadata().map_err(file_error(path))?.len();
         let mut snapshot = SnapshotFile {
@@ -187,13 +194,13 @@ impl SnapshotFile {
             read_bytes: 0,
             file_bytes,
             digest: digest::Context::new(&digest::SHA256),
-            checks_hash,
+            hash_check,
             is_divided: false,
         };
         let found = snapshot.take(HEADER.len() as u64)?;
         snapshot.is_divided = found == DIVIDED_HEADER;
         if found != HEADER && !snapshot.is_divided {
-            return Err(snapshot.broken("it begins with something else"));
+            return Err(snapshot.content_error("it begins with something else"));
         }
         Ok(snapshot)
     }
@@ -205,13 +212,13 @@ impl SnapshotFile {
         directory: &Path,
         part: Option<(&Division, NodeId)>,
     ) -> Result<Founding<K>, RestoreError> {
-        let mut restoring = Restoring::begin(engine).map_err(|error| self.refused(error))?;
+        let mut restoring = Restoring::begin(engine).map_err(|error| self.store_error(error))?;
         if let Some((division, member)) = part {
             restoring.keep_part(division, member);
         }
         loop {
             let chunk = self.next()?;
-            let is_complete = restoring.accept(&chunk).map_err(|error| self.refused(error))?;
+            let is_complete = restoring.accept(&chunk).map_err(|error| self.store_error(error))?;
             if is_complete {
                 break;
             }
@@ -226,13 +233,13 @@ impl SnapshotFile {
             }
         }
         self.end()?;
-        restoring.into_founding().map_err(|error| self.refused(error))
+        restoring.into_founding().map_err(|error| self.store_error(error))
     }
 
     /// Reads the file once more, for a sample of the keys in its pages.
     pub(crate) fn sample(&self) -> Result<KeySample, RestoreError> {
         let mut sample = KeySample::default();
-        let file = SnapshotFile::open(&self.path, self.checks_hash)?;
+        let file = SnapshotFile::open(&self.path, self.hash_check)?;
         file.read_all(|page| page.changes().for_each(|change| sample.add(&change)))?;
         Ok(sample)
     }
@@ -247,7 +254,7 @@ impl SnapshotFile {
         let mut status = SnapshotStatus::default();
         let last = loop {
             let chunk = self.next()?;
-            let summary = ChunkSummary::of(&chunk).map_err(|error| self.refused(error))?;
+            let summary = ChunkSummary::of(&chunk).map_err(|error| self.store_error(error))?;
             status.hash = crc32c::crc32c_append(status.hash, &chunk);
             status.revision = summary.revision;
             status.entries += summary.entries;
@@ -256,12 +263,12 @@ impl SnapshotFile {
             }
         };
 
-        let compacted = ChunkSummary::compacted(&last).map_err(|error| self.refused(error))?;
+        let compacted = ChunkSummary::compacted(&last).map_err(|error| self.store_error(error))?;
         let mut order = PageOrder::new(compacted, status.revision);
         while self.is_divided && order.wanted().is_some() {
             let bytes = self.next()?;
-            let page = CopyPage::of(&bytes).map_err(|error| self.refused(error))?;
-            order.advance(&page).map_err(|error| self.refused(error))?;
+            let page = CopyPage::of(&bytes).map_err(|error| self.store_error(error))?;
+            order.advance(&page).map_err(|error| self.store_error(error))?;
             status.hash = crc32c::crc32c_append(status.hash, &bytes);
             status.entries += page.changes().len() as u64;
             visit(&page);
@@ -273,10 +280,10 @@ impl SnapshotFile {
 
     /// Reads the next chunk or page.
     fn next(&mut self) -> Result<Bytes, RestoreError> {
-        let length: [u8; 4] = self.take(4)?.try_into().map_err(|_| self.broken("it is cut off"))?;
+        let length: [u8; 4] = self.take(4)?.try_into().map_err(|_| self.content_error("it is cut off"))?;
         let length = u32::from_le_bytes(length);
         if length as usize > CHUNK_BYTES_MAX {
-            return Err(self.broken("a chunk of it is too long"));
+            return Err(self.content_error("a chunk of it is too long"));
         }
         Ok(self.take(length.into())?.into())
     }
@@ -286,18 +293,18 @@ impl SnapshotFile {
         self.take(padding_bytes(self.read_bytes))?;
         let expected = self.digest.clone().finish();
         let found = self.take(DIGEST_BYTES)?;
-        if self.checks_hash && found != expected.as_ref() {
-            return Err(self.broken("its SHA-256 does not fit its bytes"));
+        if self.hash_check == HashCheck::Required && found != expected.as_ref() {
+            return Err(self.content_error("its SHA-256 does not fit its bytes"));
         }
         match self.file_bytes - self.read_bytes {
             0 => Ok(()),
-            more => Err(self.broken(&format!("there are {more} bytes behind its end"))),
+            more => Err(self.content_error(&format!("there are {more} bytes behind its end"))),
         }
     }
 
     fn take(&mut self, bytes: u64) -> Result<Vec<u8>, RestoreError> {
         if bytes > self.file_bytes - self.read_bytes {
-            return Err(self.broken("it is cut off"));
+            return Err(self.content_error("it is cut off"));
         }
         let mut taken = vec![0; bytes as usize];
         self.file.read_exact(&mut taken).map_err(file_error(&self.path))?;
@@ -306,11 +313,11 @@ impl SnapshotFile {
         Ok(taken)
     }
 
-    fn broken(&self, found: &str) -> RestoreError {
-        RestoreError::broken(&self.path, found)
+    fn content_error(&self, found: &str) -> RestoreError {
+        RestoreError::of_content(&self.path, found)
     }
 
-    fn refused(&self, error: StoreError) -> RestoreError {
-        RestoreError::refused(&self.path, error)
+    fn store_error(&self, error: StoreError) -> RestoreError {
+        RestoreError::of_store(&self.path, error)
     }
 }

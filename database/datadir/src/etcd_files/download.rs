@@ -67,12 +67,12 @@ impl Download {
     /// When the snapshot is damaged, or has keys or values that are too large.
     pub fn read(&self, mut take: impl FnMut(Vec<KeyChange>) -> ControlFlow<()>) -> Result<(), RestoreError> {
         let reader = self.file.reader()?;
-        let damaged = |error| self.file.damaged(error);
+        let page_error = |error| self.file.page_error(error);
         let mut page = Vec::new();
         let mut bytes = 0;
         let mut last_revision = 0;
-        for entry in reader.bucket(b"key").map_err(damaged)? {
-            let (key, value) = entry.map_err(damaged)?;
+        for entry in reader.bucket(b"key").map_err(page_error)? {
+            let (key, value) = entry.map_err(page_error)?;
             let size = value.len();
             let change = match self.file.change_of(&key, value) {
                 // etcd may be removing a value that is too large, so the next snapshot can succeed.

@@ -21,14 +21,14 @@ use super::sorter::{Sorted, Sorter};
 type LastChanges = HashMap<Box<[u8]>, (i64, i64)>;
 
 /// Hashes up to a revision (0 or less: the newest). Large stores are sorted in `directory`. The
-/// keys that have changed since the compaction stay in memory. `marks` are the entries of etcd's
-/// file that only raised its revision.
+/// keys that have changed since the compaction stay in memory. `revision_bumps` are the entries of
+/// etcd's file that only raised its revision.
 ///
 /// # Errors
 /// When the view does not have the revision, or a disk fails.
 pub fn etcd_hash<S: Reader>(
     view: &View<S>,
-    marks: &[KeyChange],
+    revision_bumps: &[KeyChange],
     requested: i64,
     directory: PathBuf,
 ) -> Result<u32, ExportError> {
@@ -48,7 +48,7 @@ pub fn etcd_hash<S: Reader>(
         }
         push(&mut sorter, change)
     };
-    marks.iter().cloned().try_for_each(&mut add)?;
+    revision_bumps.iter().cloned().try_for_each(&mut add)?;
     view.changes(add)?;
     hash_changes(&sorter.finish(), &last_changes, compacted)
 }

@@ -77,7 +77,7 @@ pub struct EtcdFile {
     without_auth: bool,
     /// The entries found by the import that only raise the revision. They are not imported, but
     /// etcd's hash includes them.
-    pub(crate) marks: RefCell<Vec<KeyChange>>,
+    pub(crate) revision_bumps: RefCell<Vec<KeyChange>>,
 }
 
 impl EtcdFile {
@@ -112,17 +112,17 @@ impl EtcdFile {
             path: path.to_owned(),
             file,
             without_auth: options.without_auth,
-            marks: RefCell::default(),
+            revision_bumps: RefCell::default(),
         };
         let pages_bytes = match Reader::open(&etcd_file.file) {
             Err(BboltError::NotBbolt) => return Ok(None),
-            reader => reader.map_err(|error| etcd_file.damaged(error))?.pages_bytes(),
+            reader => reader.map_err(|error| etcd_file.page_error(error))?.pages_bytes(),
         };
         let file_bytes = etcd_file.file.metadata().map_err(file_error(path))?.len();
         // Only a snapshot has a hash, which shows in its length.
         let has_hash = file_bytes % BLOCK_BYTES == DIGEST_BYTES;
         if has_hash && pages_bytes > file_bytes - DIGEST_BYTES {
-            return Err(etcd_file.broken("it is cut off"));
+            return Err(etcd_file.content_error("it is cut off"));
         }
         if options.skip_hash_check {
             return Ok(Some(etcd_file));
@@ -153,7 +153,8 @@ impl EtcdFile {
         if found == digest.finish().as_ref() {
             return Ok(());
         }
-        Err(self.broken("its SHA-256 does not fit its bytes (--skip-hash-check takes what can be read)"))
+        Err(self
+            .content_error("its SHA-256 does not fit its bytes (--skip-hash-check takes what can be read)"))
     }
 
     /// Keeps etcd and other importers away from the file while this value exists.
@@ -192,9 +193,9 @@ impl EtcdFile {
         let users = self.read_users(notes)?;
         self.note_alarms(notes)?;
         let compacted = self.read_meta()?.compacted;
-        let mut importing = Importing::begin(engine, compacted).map_err(|error| self.refused(error))?;
+        let mut importing = Importing::begin(engine, compacted).map_err(|error| self.store_error(error))?;
         importing.make_users(self.users_revision()?, users).map_err(|error| {
-            self.broken(&format!(
+            self.content_error(&format!(
                 "its users and roles cannot be taken over: {error} (--without-auth leaves them out)"
             ))
         })?;
@@ -203,7 +204,7 @@ impl EtcdFile {
             return Ok(importing);
         }
         for (id, ttl_seconds) in self.leases()? {
-            importing.grant(id, ttl_seconds).map_err(|error| self.refused(error))?;
+            importing.grant(id, ttl_seconds).map_err(|error| self.store_error(error))?;
         }
         Ok(importing)
     }
@@ -212,9 +213,10 @@ impl EtcdFile {
     pub(super) fn leases(&self) -> Result<Vec<(i64, i64)>, RestoreError> {
         let reader = self.reader()?;
         let mut leases = Vec::new();
-        for entry in reader.bucket(b"lease").map_err(|error| self.damaged(error))? {
-            let (_, value) = entry.map_err(|error| self.damaged(error))?;
-            let lease = Lease::decode(value).map_err(|error| self.broken(&format!("a lease: {error}")))?;
+        for entry in reader.bucket(b"lease").map_err(|error| self.page_error(error))? {
+            let (_, value) = entry.map_err(|error| self.page_error(error))?;
+            let lease =
+                Lease::decode(value).map_err(|error| self.content_error(&format!("a lease: {error}")))?;
             leases.push((lease.id, lease.ttl));
         }
         Ok(leases)
@@ -230,11 +232,11 @@ impl EtcdFile {
         observer: Observer<'_>,
     ) -> Result<Founding<K>, RestoreError> {
         let reader = self.reader()?;
-        let damaged = |error| self.damaged(error);
-        let refused = |error| self.refused(error);
+        let page_error = |error| self.page_error(error);
+        let store_error = |error| self.store_error(error);
         // Every key sorts before the byte 255, so this skips to the bucket's last page.
-        let newest = reader.bucket_near(b"key", &[u8::MAX]).map_err(damaged)?.last();
-        let newest_revision = newest.transpose().map_err(damaged)?.map_or(0, |(key, _)| revision_of(&key));
+        let newest = reader.bucket_near(b"key", &[u8::MAX]).map_err(page_error)?.last();
+        let newest_revision = newest.transpose().map_err(page_error)?.map_or(0, |(key, _)| revision_of(&key));
         let imported_up_to = last_imported_key(&importing);
         let meta = self.read_meta()?;
 
@@ -242,8 +244,8 @@ impl EtcdFile {
         let mut revision_min = meta.compacted;
         let mut bytes = 0;
         let mut report_at = REPORT_BYTES;
-        for entry in reader.bucket_near(b"key", &imported_up_to).map_err(damaged)? {
-            let (key, value) = entry.map_err(damaged)?;
+        for entry in reader.bucket_near(b"key", &imported_up_to).map_err(page_error)? {
+            let (key, value) = entry.map_err(page_error)?;
             if key[..] <= imported_up_to[..] {
                 continue;
             }
@@ -251,22 +253,22 @@ impl EtcdFile {
             let change = self.change_of(&key, value)?;
             if only_raises_revision(&change) {
                 revision_min = revision_min.max(change.kv.mod_revision);
-                self.marks.borrow_mut().push(change);
+                self.revision_bumps.borrow_mut().push(change);
                 continue;
             }
-            importing.add(&change).map_err(refused)?;
+            importing.add(&change).map_err(store_error)?;
             if bytes >= report_at {
                 report_at = bytes + REPORT_BYTES;
                 let progress = ImportProgress { revision: revision_of(&key), newest_revision, bytes };
                 if observer(progress).is_break() {
-                    importing.persist().map_err(refused)?;
+                    importing.persist().map_err(store_error)?;
                     return Err(interrupted(&self.path));
                 }
             }
         }
 
         let last = (raft::Index(meta.index.max(index_min)), raft::Term(meta.term));
-        importing.into_founding(revision_min, last).map_err(refused)
+        importing.into_founding(revision_min, last).map_err(store_error)
     }
 
     /// Decodes an entry of the bucket `key`. One that only raises the revision has an empty key.
@@ -278,7 +280,7 @@ impl EtcdFile {
             });
         }
         let change = decode_change(key, value.clone()).map_err(|found| {
-            self.broken(&format!("the entry {} of its bucket `key` {found}", key.escape_ascii()))
+            self.content_error(&format!("the entry {} of its bucket `key` {found}", key.escape_ascii()))
         })?;
         if is_oversized(&change.kv.key, value.len()) {
             self.check_limits()?;
@@ -303,8 +305,8 @@ impl EtcdFile {
     fn check_limits(&self) -> Result<(), RestoreError> {
         let reader = self.reader()?;
         let mut oversized = Oversized::default();
-        for entry in reader.bucket(b"key").map_err(|error| self.damaged(error))? {
-            let (key, value) = entry.map_err(|error| self.damaged(error))?;
+        for entry in reader.bucket(b"key").map_err(|error| self.page_error(error))? {
+            let (key, value) = entry.map_err(|error| self.page_error(error))?;
             if let Ok(KeyChange { kv, .. }) = decode_change(&key, value.clone()) {
                 oversized.check(&kv.key, value.len(), kv.mod_revision);
             }
@@ -343,14 +345,14 @@ impl EtcdFile {
     pub(super) fn entries(&self, bucket: &str) -> Result<Vec<(Bytes, Bytes)>, RestoreError> {
         let reader = self.reader()?;
         let entries = reader.bucket(bucket.as_bytes()).and_then(Iterator::collect);
-        entries.map_err(|error| self.damaged(error))
+        entries.map_err(|error| self.page_error(error))
     }
 
     /// Whether etcd has stored nothing in it yet.
     pub(super) fn is_blank(&self) -> Result<bool, RestoreError> {
         let reader = self.reader()?;
         for bucket in ["key", "lease", "members", "authUsers", "authRoles"] {
-            let mut entries = reader.bucket(bucket.as_bytes()).map_err(|error| self.damaged(error))?;
+            let mut entries = reader.bucket(bucket.as_bytes()).map_err(|error| self.page_error(error))?;
             if entries.next().is_some() {
                 return Ok(false);
             }
@@ -360,7 +362,7 @@ impl EtcdFile {
 
     pub(super) fn alarms(&self) -> Result<Vec<pb::AlarmMember>, RestoreError> {
         let decode = |(alarm, _): (Bytes, Bytes)| {
-            pb::AlarmMember::decode(alarm).map_err(|error| self.broken(&format!("an alarm: {error}")))
+            pb::AlarmMember::decode(alarm).map_err(|error| self.content_error(&format!("an alarm: {error}")))
         };
         self.entries("alarm")?.into_iter().map(decode).collect()
     }
@@ -375,7 +377,7 @@ impl EtcdFile {
         for (bucket, decode) in decoders {
             for (_, value) in self.entries(bucket)? {
                 let decoded =
-                    decode(value).map_err(|error| self.broken(&format!("its {bucket}: {error}")))?;
+                    decode(value).map_err(|error| self.content_error(&format!("its {bucket}: {error}")))?;
                 changes.extend(decoded);
             }
         }
@@ -412,18 +414,18 @@ impl EtcdFile {
     }
 
     fn read_meta(&self) -> Result<Meta, RestoreError> {
-        let damaged = |name: &str| self.broken(&format!("its {name} is damaged"));
+        let value_error = |name: &str| self.content_error(&format!("its {name} is damaged"));
         // An index or a term that is missing or 0 counts as 1.
         let number = |name: &str| {
             let Some(value) = self.value("meta", name)? else { return Ok(1) };
             match value[..].try_into().map(u64::from_be_bytes) {
                 Ok(number) if number < INDEX_MAX => Ok(number.max(1)),
-                _ => Err(damaged(name)),
+                _ => Err(value_error(name)),
             }
         };
         let revision = |name: &str| {
             let Some(value) = self.value("meta", name)? else { return Ok(0) };
-            RevisionKey::decode(&value).map(|revision| revision.main).ok_or_else(|| damaged(name))
+            RevisionKey::decode(&value).map(|revision| revision.main).ok_or_else(|| value_error(name))
         };
         Ok(Meta {
             index: number(INDEX)?,
@@ -440,28 +442,28 @@ impl EtcdFile {
     }
 
     pub(super) fn reader(&self) -> Result<Reader<'_, File>, RestoreError> {
-        Reader::open(&self.file).map_err(|error| self.damaged(error))
+        Reader::open(&self.file).map_err(|error| self.page_error(error))
     }
 
     /// The error for a page that cannot be read or decoded.
-    pub(super) fn damaged(&self, error: BboltError) -> RestoreError {
+    pub(super) fn page_error(&self, error: BboltError) -> RestoreError {
         match error {
             BboltError::Read { source, .. } => file_error(&self.path)(source),
-            error => self.broken(&error.to_string()),
+            error => self.content_error(&error.to_string()),
         }
     }
 
     /// The error for a failure of the store that is being filled.
-    pub(super) fn refused(&self, error: StoreError) -> RestoreError {
+    pub(super) fn store_error(&self, error: StoreError) -> RestoreError {
         match error {
-            StoreError::Snapshot(found) => self.broken(&found),
-            error => RestoreError::refused(&self.path, error),
+            StoreError::Snapshot(found) => self.content_error(&found),
+            error => RestoreError::of_store(&self.path, error),
         }
     }
 
     /// The error for invalid content, which `found` describes.
-    pub(super) fn broken(&self, found: &str) -> RestoreError {
-        RestoreError::broken(&self.path, found)
+    pub(super) fn content_error(&self, found: &str) -> RestoreError {
+        RestoreError::of_content(&self.path, found)
     }
 
     /// The last entry of etcd's log whose change it has.

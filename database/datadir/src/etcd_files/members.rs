@@ -94,7 +94,7 @@ impl EtcdCluster {
         let mut cluster = Self::default();
         for (id, json) in file.entries("members")? {
             let parsed = parse_id(&id).zip(EtcdMember::parse(&json));
-            let (id, member) = parsed.ok_or_else(|| file.broken("one of its members is damaged"))?;
+            let (id, member) = parsed.ok_or_else(|| file.content_error("one of its members is damaged"))?;
             cluster.members.insert(id, member);
         }
         let removed = file.entries("members_removed")?;

@@ -80,11 +80,11 @@ pub fn apply<K: Kv>(
             Request::Store(header, operation) if !alarms.iter().any(|alarm| forbids(alarm, operation)) => {
                 let caller = caller(header, operation, users_revision);
                 let permits =
-                    |operation| founding.permits(&caller, operation).map_err(|error| file.refused(error));
+                    |operation| founding.permits(&caller, operation).map_err(|error| file.store_error(error));
                 // If only the lenient check permits it, the outcome depends on etcd's version.
                 let lenient = as_checked_by_early_versions(operation);
                 if permits(&**operation)? {
-                    founding.apply(operation).map_err(|error| file.refused(error))?;
+                    founding.apply(operation).map_err(|error| file.store_error(error))?;
                 } else if let Some(lenient) = &lenient
                     && permits(lenient)?
                 {

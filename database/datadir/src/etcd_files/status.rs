@@ -10,7 +10,7 @@ use synod_api::mvccpb::KeyValue;
 use super::limits::Oversized;
 use super::{EtcdFile, RestoreOptions, RevisionKey, STORAGE_VERSION};
 use crate::restore_error::RestoreError;
-use crate::snapshot_file::{SnapshotFile, SnapshotStatus};
+use crate::snapshot_file::{HashCheck, SnapshotFile, SnapshotStatus};
 
 /// The status of a snapshot, with the figures that etcdutl has printed since 3.6.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub fn snapshot_summary(path: &Path) -> Result<SnapshotSummary, RestoreError> {
     match EtcdFile::open(path, RestoreOptions::default(), &mut Vec::new())? {
         Some(file) => file.summary(),
         None => {
-            let status = SnapshotFile::open(path, true)?.status()?;
+            let status = SnapshotFile::open(path, HashCheck::Required)?.status()?;
             Ok(SnapshotSummary { status, ..Default::default() })
         }
     }
@@ -51,21 +51,21 @@ pub fn snapshot_summary(path: &Path) -> Result<SnapshotSummary, RestoreError> {
 impl EtcdFile {
     fn summary(&self) -> Result<SnapshotSummary, RestoreError> {
         let reader = self.reader()?;
-        let damaged = |error| self.damaged(error);
+        let page_error = |error| self.page_error(error);
         let mut status = SnapshotStatus { bytes: reader.pages_bytes(), ..SnapshotStatus::default() };
         let mut version = String::new();
         let mut changes = ChangeFigures::default();
-        for bucket in reader.names().map_err(damaged)? {
+        for bucket in reader.names().map_err(page_error)? {
             status.hash = crc32c::crc32c_append(status.hash, &bucket);
-            for entry in reader.bucket(&bucket).map_err(damaged)? {
-                let (key, value) = entry.map_err(damaged)?;
+            for entry in reader.bucket(&bucket).map_err(page_error)? {
+                let (key, value) = entry.map_err(page_error)?;
                 status.hash = crc32c::crc32c_append(status.hash, &key);
                 status.hash = crc32c::crc32c_append(status.hash, &value);
                 status.entries += 1;
                 if bucket == "meta" && key == STORAGE_VERSION {
                     version = String::from_utf8_lossy(&value).into_owned();
                 } else if bucket == "key" {
-                    changes.add(&key, &value).map_err(|reason| self.broken(&reason))?;
+                    changes.add(&key, &value).map_err(|reason| self.content_error(&reason))?;
                 }
             }
         }

@@ -373,7 +373,7 @@ impl<'a> TakeOver<'a> {
         // Only a snapshot ends with a hash, and a member's database file does not.
         let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
         let Some(file) = EtcdFile::open(&path, options, &mut Vec::new())? else {
-            return Err(RestoreError::broken(&path, "it is something else").into());
+            return Err(RestoreError::of_content(&path, "it is something else").into());
         };
         file.lock()?;
         file.check_storage_version()?;
@@ -469,9 +469,9 @@ impl<'a> TakeOver<'a> {
             founding.list_members(list.members);
         }
         let (restored, engine) =
-            founding.finish_with_engine(configuration).map_err(|error| file.refused(error))?;
+            founding.finish_with_engine(configuration).map_err(|error| file.store_error(error))?;
         let quota_note =
-            new_member::check_new_store(engine, self.quota_bytes).map_err(|error| file.refused(error))?;
+            new_member::check_new_store(engine, self.quota_bytes).map_err(|error| file.store_error(error))?;
         notes.extend(quota_note);
 
         // The store is complete, so the member's other files are written.
