@@ -17,7 +17,7 @@ use tokio::runtime::{Builder, Runtime};
 use crate::catalogue::{File, Line};
 use crate::encryption::Identities;
 use crate::piece;
-use crate::target::Target;
+use crate::target::{IfMissing, Target};
 
 /// The number of pieces that are fetched at once, ahead of the reader.
 const PIECES_AHEAD: usize = 8;
@@ -64,7 +64,7 @@ impl Archive {
     pub fn open(target: &Path, identities: &[PathBuf]) -> Result<Archive, Failure> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         Ok(Archive {
-            target: Target::open(target, false)?,
+            target: Target::open(target, IfMissing::Fail)?,
             identities: Arc::new(Identities::read(identities)?),
             runtime: runtime
                 .map_err(|error| Failure::internal(format!("cannot start a runtime: {error}")))?,

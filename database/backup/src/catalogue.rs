@@ -262,7 +262,8 @@ impl Line {
     }
 
     pub fn note_path(&self, note: Note, at: Position, millis: u64) -> String {
-        let path = |kind| self.snapshot_path(at, millis, false).replace("/snapshot-", kind);
+        let is_encrypted = false;
+        let path = |kind| self.snapshot_path(at, millis, is_encrypted).replace("/snapshot-", kind);
         match note {
             Note::Size(bytes) => format!("{}-{bytes}", path("/size-")),
             Note::Damaged => path("/damaged-"),

@@ -70,12 +70,19 @@ pub fn is_target(path: &Path) -> bool {
     path.to_string_lossy().contains("://") || fs::read_dir(path).is_ok_and(|all| all.flatten().any(is_line))
 }
 
+/// What happens when the directory of a target does not exist. A bucket is never created.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum IfMissing {
+    Create,
+    Fail,
+}
+
 impl Target {
-    /// Makes no request yet. With `creates`, a missing directory is made.
-    pub fn open(path: &Path, creates: bool) -> Result<Target, Failure> {
+    /// Makes no request yet.
+    pub fn open(path: &Path, if_missing: IfMissing) -> Result<Target, Failure> {
         let name = path.to_string_lossy();
         let Some((scheme, rest)) = name.split_once("://") else {
-            return Target::open_directory(path, creates);
+            return Target::open_directory(path, if_missing);
         };
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         if scheme != "s3" || bucket.is_empty() || bucket.contains([':', '@']) {
@@ -91,11 +98,11 @@ impl Target {
         Ok(Target { medium, name, place })
     }
 
-    fn open_directory(path: &Path, creates: bool) -> Result<Target, Failure> {
+    fn open_directory(path: &Path, if_missing: IfMissing) -> Result<Target, Failure> {
         let bad = |error: &dyn std::fmt::Display| Failure::usage(format!("{}: {error}", path.display()));
         let no_directory =
             |error: std::io::Error| bad(&format!("{error}; expected the directory of a backup"));
-        if creates {
+        if if_missing == IfMissing::Create {
             fs::create_dir_all(path).map_err(no_directory)?;
         }
         fs::read_dir(path).map_err(no_directory)?;
@@ -162,9 +169,10 @@ impl Target {
         let payload = PutPayload::from(bytes);
         let Err(error) = self.store().put(&path, payload.clone()).await else { return Ok(()) };
         // A bucket with Object Lock refuses uploads without a checksum, so try once with one.
+        let with_checksum = true;
         if let Medium::Bucket { bucket, sends_checksums } = &*self.medium
             && error.to_string().contains("400 Bad Request")
-            && bucket.store(true).put(&path, payload).await.is_ok()
+            && bucket.store(with_checksum).put(&path, payload).await.is_ok()
         {
             sends_checksums.store(true, Ordering::Relaxed);
             return Ok(());
@@ -250,7 +258,7 @@ mod tests {
     #[tokio::test]
     async fn nothing_is_written_to_another_file_system() {
         let directory = tempfile::tempdir().unwrap();
-        let mut target = Target::open(directory.path(), false).unwrap();
+        let mut target = Target::open(directory.path(), IfMissing::Fail).unwrap();
         let Some(Medium::Directory { device, .. }) = Arc::get_mut(&mut target.medium) else {
             panic!("expected a directory");
         };

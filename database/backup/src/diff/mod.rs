@@ -86,7 +86,9 @@ fn compare_in_cluster(past: Past<'_>, arguments: &Arguments, listing: Listing) -
     let to = block_on(past.revision(arguments.to))?;
     past::check_order(from, to)?;
     let span = Span { from, to, line: None, end: format!("revision {to}") };
-    show(Comparison::new(past.pages(from, false), past.pages(to, false)), &span, arguments, listing)
+    let keys_only = false;
+    let comparison = Comparison::new(past.pages(from, keys_only), past.pages(to, keys_only));
+    show(comparison, &span, arguments, listing)
 }
 
 fn compare_in_backup(
@@ -104,7 +106,8 @@ fn compare_in_backup(
 
     // The keys of each moment go into a file, so that only one snapshot is unpacked at a time.
     let read = |restore: &mut Restore| {
-        restore.rehearse(directory, |store| Spool::write(directory, stored::pages(store, range, false)))
+        let keys_only = false;
+        restore.rehearse(directory, |store| Spool::write(directory, stored::pages(store, range, keys_only)))
     };
     let comparison = Comparison::new(read(&mut earlier)?, read(&mut later)?);
     let span =

@@ -73,7 +73,8 @@ impl Member {
 
     /// Has the member read all its files, so that it knows all its damage.
     pub fn find_damage(&self) -> Result<Damage, Failure> {
-        self.scrub(false)
+        let is_repaired = false;
+        self.scrub(is_repaired)
     }
 
     /// Runs a scrub, and returns the damage. `is_repaired` says that keys have just been supplied.
@@ -114,7 +115,8 @@ impl Member {
                 break;
             }
             // The member records a limited number of damaged values, so a scrub may find more.
-            let damage = self.scrub(true)?;
+            let is_repaired = true;
+            let damage = self.scrub(is_repaired)?;
             repaired.other_problems = Some(damage.other_problems);
             if damage.lost.is_empty() {
                 break;

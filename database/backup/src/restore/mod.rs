@@ -230,7 +230,8 @@ impl Restore {
             let founding =
                 show_time("Unpacking the snapshot", || snapshot_file::unpack(path, directory.path()));
             let mut founding = founding.map_err(|error| Failure::internal(error.to_string()))?;
-            let store = restore.reach(&mut founding, true)?;
+            let needs_history = true;
+            let store = restore.reach(&mut founding, needs_history)?;
             read(&store)
         })
     }

@@ -314,10 +314,10 @@ impl<'w> Follower<'w> {
         let encoded = frame.to_bytes();
         let Stored { path, bytes } = self.put(from, to, millis, &encoded).await?;
         if self.position.is_none() {
-            self.writer.unbroken_since.set(Some(from));
+            self.writer.gapless_from.set(Some(from));
         }
         self.position = Some(to);
-        self.writer.later_bytes.update(|sum| sum + bytes);
+        self.writer.bytes_since_base.update(|sum| sum + bytes);
         self.stored_at = Instant::now();
 
         self.wanted.marked = match frame.marks.last() {

@@ -37,7 +37,7 @@ use self::follower::Follower;
 use crate::catalogue::{Line, Position, Settings};
 use crate::cluster::Member;
 use crate::encryption::Recipient;
-use crate::target::Target;
+use crate::target::{IfMissing, Target};
 use crate::{cluster, encryption};
 
 /// The longest period for `--every`.
@@ -113,12 +113,12 @@ struct Writer<'a> {
     clock: RefCell<LeaderClock>,
     /// The last record that the cluster has confirmed.
     record: RefCell<Record>,
-    /// The position since which the pieces have no gap; `None` before the first one.
-    unbroken_since: Cell<Option<Position>>,
+    /// The position from which on the pieces have no gap; `None` before the first one.
+    gapless_from: Cell<Option<Position>>,
     /// The newest snapshot; `None` if there is none, or if it has proved unusable.
     base: Cell<Option<Base>>,
     /// The bytes of the pieces since that snapshot began.
-    later_bytes: Cell<u64>,
+    bytes_since_base: Cell<u64>,
     /// The numbers of snapshots and of checks that have failed in a row.
     failed_snapshots: Cell<u32>,
     failed_checks: Cell<u32>,
@@ -151,7 +151,7 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
             "--every: expected at most 30s, since a backup counts as stuck after a minute",
         ));
     }
-    let target = Target::open(&arguments.target, true)?;
+    let target = Target::open(&arguments.target, IfMissing::Create)?;
     let job =
         Job { arguments, client, target: &target, recipients: &recipients, errors: &RefCell::default() };
 
@@ -245,8 +245,8 @@ impl Writer<'_> {
     /// The newest snapshot, if the pieces lead from it to the end.
     fn connected_base(&self) -> Option<Base> {
         let base = self.base.get()?;
-        let since = self.unbroken_since.get()?;
-        base.at.covers(since).then_some(base)
+        let gapless_from = self.gapless_from.get()?;
+        base.at.covers(gapless_from).then_some(base)
     }
 
     /// Whether the backup needs no operator. Repeated failures count too. Without new snapshots
@@ -274,7 +274,7 @@ impl Writer<'_> {
     /// Waits until the follower has entered a `revision` that `member` has sent into the cluster's
     /// record. Only then may a file have that revision. Fails if the member has lost the record
     /// meanwhile.
-    async fn witnessed(&self, member: &Member, revision: Revision) -> Result<(), Failure> {
+    async fn wait_until_recorded(&self, member: &Member, revision: Revision) -> Result<(), Failure> {
         while self.record.borrow().fetched < revision {
             sleep(self.job.arguments.every.min(RETRY_AFTER) / 5).await;
         }

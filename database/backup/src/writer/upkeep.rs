@@ -3,8 +3,8 @@
 //! The newest snapshot is the `Base`, and the pieces lead on from it. A new snapshot is due at the
 //! base's `due_at`, when the later pieces have become large, or when no pieces connect to a base.
 //! A hash of the keys is saved after each snapshot, and then once per `--hash-every`. No file may
-//! have a revision before the cluster's record of the backup has it, and `witnessed` waits for
-//! that.
+//! have a revision before the cluster's record of the backup has it, and `wait_until_recorded`
+//! waits for that.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ use crate::target::Proof;
 const PART_BYTES: usize = 32 << 20;
 /// A snapshot is taken early when the pieces since the last one are larger than both that snapshot
 /// and this.
-const LATER_BYTES_MIN: u64 = 1 << 30;
+const BYTES_SINCE_BASE_MIN: u64 = 1 << 30;
 /// A failed snapshot or hash is followed by a pause of this multiple of the time that it took,
 /// because each attempt burdens a member.
 const REST_FACTOR: u32 = 4;
@@ -67,7 +67,7 @@ impl Writer<'_> {
             let began = Instant::now();
             // A snapshot waits for the first piece, so that the pieces lead on from it. It also
             // waits while the brake spaces out the replacements of lost snapshots.
-            if self.unbroken_since.get().is_none() || self.brake.borrow().holds(began) {
+            if self.gapless_from.get().is_none() || self.brake.borrow().holds(began) {
                 continue;
             }
 
@@ -110,7 +110,7 @@ impl Writer<'_> {
 
     fn is_snapshot_due(&self) -> bool {
         let Some(base) = self.connected_base() else { return true };
-        Instant::now() >= base.due_at || self.later_bytes.get() > base.bytes.max(LATER_BYTES_MIN)
+        Instant::now() >= base.due_at || self.bytes_since_base.get() > base.bytes.max(BYTES_SINCE_BASE_MIN)
     }
 
     /// The leader's time, by way of the member at this connection.
@@ -122,7 +122,7 @@ impl Writer<'_> {
     async fn save_snapshot(&self) -> Result<(), Failure> {
         let member = self.any_member().await?;
         // Pieces that are stored during the upload count as later than the new snapshot.
-        let earlier_bytes = self.later_bytes.get();
+        let earlier_bytes = self.bytes_since_base.get();
         let mut upload = None;
         let sent = match self.send_snapshot(member.channel.clone(), &mut upload).await {
             Ok(snapshot) => self.announce(&member, snapshot).await.map(|()| snapshot),
@@ -145,7 +145,7 @@ impl Writer<'_> {
         };
 
         self.base.set(Some(Base { listed_by: Instant::now() + self.check_every() / 2, ..base }));
-        self.later_bytes.update(|sum| sum - earlier_bytes);
+        self.bytes_since_base.update(|sum| sum - earlier_bytes);
         tracing::info!(
             "saved a snapshot of revision {} ({})",
             grouped(base.at.revision.unsigned_abs()),
@@ -158,7 +158,7 @@ impl Writer<'_> {
     /// revision. Then it stores the size before the snapshot becomes visible, so that a later
     /// writer can tell whether it is whole.
     async fn announce(&self, member: &Member, snapshot: Base) -> Result<(), Failure> {
-        self.witnessed(member, snapshot.at.revision).await?;
+        self.wait_until_recorded(member, snapshot.at.revision).await?;
         let path = self.line.note_path(Note::Size(snapshot.bytes), snapshot.at, snapshot.millis);
         self.job.target.put(&path, Vec::new()).await
     }
@@ -235,7 +235,7 @@ impl Writer<'_> {
             compacted: found.compact_revision.max(0),
             hash: found.hash,
         };
-        self.witnessed(&member, hash.revision).await?;
+        self.wait_until_recorded(&member, hash.revision).await?;
         self.job.target.put(&self.line.hash_path(hash), Vec::new()).await
     }
 
