@@ -137,7 +137,8 @@ fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<Target>> {
     let mut packet = Packet::new_query(id);
     packet.set_flags(PacketFlag::RECURSION_DESIRED);
     let name = Name::new(name).map_err(invalid)?;
-    packet.questions.push(Question::new(name, TYPE::SRV.into(), CLASS::IN.into(), false));
+    let unicast_response = false;
+    packet.questions.push(Question::new(name, TYPE::SRV.into(), CLASS::IN.into(), unicast_response));
     let question = packet.build_bytes_vec().map_err(invalid)?;
 
     let local = if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };

@@ -96,7 +96,8 @@ impl Port {
         mount_others: impl FnOnce(Site) -> Site,
     ) -> Serving {
         // Visitors of a development cluster may always write.
-        let site = site(Members::new(local, Connections::plain()), true, Some(crasher)).flag("dev");
+        let may_write = true;
+        let site = site(Members::new(local, Connections::plain()), may_write, Some(crasher)).flag("dev");
         self.serve(mount_others(site))
     }
 

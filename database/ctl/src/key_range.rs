@@ -102,18 +102,31 @@ impl KeyRange {
                 "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
             ));
         }
+        if prefix {
+            return Ok(Self::of_prefix(key));
+        }
         let key = key.as_ref();
         let start = Bytes::copy_from_slice(key.as_bytes());
         Ok(match range_end {
             Some(end) => Self { start, end: Bytes::copy_from_slice(end.as_bytes()) },
-            None if prefix && !key.is_empty() => Self { end: prefix_end(key.as_bytes()), start },
-            // All keys. `OPEN` is a zero byte: the smallest key as a start, no bound as an end.
-            None if (prefix || from_key) && key.is_empty() => {
-                Self { start: Bytes::from_static(OPEN), end: Bytes::from_static(OPEN) }
-            }
+            None if from_key && key.is_empty() => Self::all(),
             None if from_key => Self { start, end: Bytes::from_static(OPEN) },
             None => Self { start, end: Bytes::new() },
         })
+    }
+
+    /// The keys that begin with a prefix.
+    pub(crate) fn of_prefix(prefix: impl AsRef<OsStr>) -> Self {
+        let prefix = prefix.as_ref().as_bytes();
+        if prefix.is_empty() {
+            return Self::all();
+        }
+        Self { start: Bytes::copy_from_slice(prefix), end: prefix_end(prefix) }
+    }
+
+    /// All keys. `OPEN` is a zero byte: the smallest key as a start, no bound as an end.
+    fn all() -> Self {
+        Self { start: Bytes::from_static(OPEN), end: Bytes::from_static(OPEN) }
     }
 }
 

@@ -50,7 +50,8 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     let mut options = context.global.client_options(context.program)?;
     raise_file_limit();
     block_on(async {
-        if let Some(discovery) = context.global.discovery(false) {
+        let is_insecure_by_default = false;
+        if let Some(discovery) = context.global.discovery(is_insecure_by_default) {
             if let Some(path) = &arguments.trusted_ca_file
                 && !path.is_empty()
             {

@@ -50,7 +50,8 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
 
     raise_file_limit();
     block_on(async {
-        if let Some(discovery) = context.global.discovery(false) {
+        let is_insecure_by_default = false;
+        if let Some(discovery) = context.global.discovery(is_insecure_by_default) {
             options.endpoints = forwarding::discover(discovery, &options, &dns::Resolver::system()).await?;
         }
         let members = Arc::new(Members::new(&options, RETRY_DELAY)?);
@@ -154,7 +155,8 @@ async fn follow<T>(members: &Members, options: &client::Options, interval: Durat
 /// Reads the member list, and replaces the endpoints by the client URLs of all but the learners.
 async fn synchronize(members: &Members, options: &client::Options) -> Result<(), Failure> {
     let known = members.names();
-    let listed = Client::with_endpoints(options, &known)?.members(true).await?.members;
+    let linearizable = true;
+    let listed = Client::with_endpoints(options, &known)?.members(linearizable).await?.members;
     // A learner refuses most requests.
     let voters = listed.into_iter().filter(|member| !member.is_learner);
     let endpoints: Vec<String> = voters.flat_map(|member| member.client_ur_ls).collect();

@@ -103,7 +103,8 @@ impl Top {
             }
         } else {
             for row in keys {
-                self.add_client(row, seconds, true);
+                let counts_bytes = true;
+                self.add_client(row, seconds, counts_bytes);
             }
         }
     }
@@ -122,7 +123,8 @@ impl Top {
     }
 
     fn add_key(&mut self, row: &Row, seconds: f64) {
-        self.keys.entry(row.key.clone()).or_default().add(&Figures::of_row(row, seconds, true));
+        let counts_bytes = true;
+        self.keys.entry(row.key.clone()).or_default().add(&Figures::of_row(row, seconds, counts_bytes));
     }
 
     fn add_client(&mut self, row: Row, seconds: f64, counts_bytes: bool) {

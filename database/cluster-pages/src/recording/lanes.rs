@@ -23,6 +23,13 @@ use super::messages::{Message, Messages};
 /// trace does not wait for it.
 const SILENT_AFTER: i64 = 1_000_000_000;
 
+/// The direction in which a link has changed.
+#[derive(Clone, Copy)]
+enum Went {
+    Up,
+    Down,
+}
+
 /// The records with all that follows from them. Its times are on the clock of this process.
 pub struct Aligned<'a> {
     pub gathered: &'a Gathered,
@@ -101,9 +108,10 @@ impl<'a> Aligned<'a> {
         self.clocks.offsets[part] + self.gathered.parts[part].known_until
     }
 
-    /// The first time from `from` on at which a link to `peer` went up, or down if `is_up` is
-    /// false. Only the records of the parts that `sees` accepts are searched.
-    fn link_change(&self, peer: u64, is_up: bool, from: i64, sees: impl Fn(usize) -> bool) -> Option<i64> {
+    /// The first time from `from` on at which a link to `peer` went up or down, as `went` says.
+    /// Only the records of the parts that `sees` accepts are searched.
+    fn link_change(&self, peer: u64, went: Went, from: i64, sees: impl Fn(usize) -> bool) -> Option<i64> {
+        let is_up = matches!(went, Went::Up);
         let changes = self.messages.link_changes.iter();
         changes
             .filter(|change| change.peer == peer && change.is_up == is_up && sees(change.part))
@@ -121,7 +129,7 @@ impl<'a> Aligned<'a> {
         let last = self.known_until(number);
         let Some(PartEnd::Lost(lost)) = parts[number].end else { return None };
         let peer = self.gathered.members[parts[number].member].id;
-        let noticed = self.link_change(peer, false, last - self.clocks.error, |_| true);
+        let noticed = self.link_change(peer, Went::Down, last - self.clocks.error, |_| true);
         // A link that fails after the member's next part has begun says nothing about this part.
         let next = (number + 1..parts.len()).find(|next| parts[*next].member == parts[number].member);
         let noticed = noticed.filter(|time| next.is_none_or(|next| *time < self.clocks.offsets[next]));
@@ -149,7 +157,7 @@ impl<'a> Aligned<'a> {
         for (number, part) in self.gathered.parts_of(member) {
             if let Some(crash) = down_since {
                 // Its peers may see a member before it records again.
-                let seen = self.link_change(self.gathered.members[member].id, true, crash, |_| true);
+                let seen = self.link_change(self.gathered.members[member].id, Went::Up, crash, |_| true);
                 let began = self.clocks.offsets[number];
                 lane.push((seen.map_or(began, |seen| began.min(seen - 1)), Entry::Restart));
             }
@@ -235,7 +243,7 @@ impl<'a> Aligned<'a> {
         let receiver_part =
             parts.map(|(part, _)| part).filter(|part| self.clocks.offsets[*part] <= left).last();
         let receiver_crash = receiver_part.and_then(|part| self.crashes[part]);
-        let link_down = self.link_change(message.send.peer, false, left, |part| part == message.part);
+        let link_down = self.link_change(message.send.peer, Went::Down, left, |part| part == message.part);
         // The time at which the sender lost the link, or else crashed.
         let link_end = link_down.or(sender_crash);
 

@@ -309,7 +309,8 @@ impl<'a> Writer<'a> {
         let old = before.map(|before| self.entries(before));
         let mut changed = Vec::new();
         for (position, (name, value)) in self.entries(after).iter().enumerate() {
-            if old.as_ref().is_none_or(|old| old[position].1 != *value) {
+            let old_value = old.as_ref().map(|old| &old[position]).map(|(_name, value)| value);
+            if old_value != Some(value) {
                 changed.push(format!(r#""{name}":{}"#, quoted(value)));
             }
         }

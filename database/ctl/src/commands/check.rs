@@ -203,7 +203,7 @@ fn perf_verdict(context: &Context, requested: f64, measured: &Measurement) -> Re
 
 /// Fails if keys with the prefix exist, because all of them are deleted at the end.
 async fn demand_no_keys(client: &Client, prefix: &str) -> Result<(), Failure> {
-    let range = KeyRange::from_arguments(prefix, None, true, false)?;
+    let range = KeyRange::of_prefix(prefix);
     let request =
         RangeRequest { key: range.start, range_end: range.end, limit: 1, ..RangeRequest::default() };
     let found = call!(client, Allowed, kv.range(request)).await?;

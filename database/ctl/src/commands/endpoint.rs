@@ -70,8 +70,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 
 /// A client of the endpoints of all members.
 pub(crate) async fn all_members(context: &Context, client: &Client) -> Result<Client, Failure> {
-    // The list need not be linearizable.
-    let answer = client.members(false).await?;
+    let linearizable = false;
+    let answer = client.members(linearizable).await?;
     let urls: Vec<String> = answer.members.into_iter().flat_map(|member| member.client_ur_ls).collect();
     Client::with_endpoints(&context.client_options()?, &urls)
 }

@@ -156,6 +156,10 @@ async fn read_stream(client: &Client, request: &RangeRequest) -> Result<RangeRes
 /// the first one after it.
 pub type LookUp<'f> = &'f dyn Fn(Moment, bool) -> Result<i64, Failure>;
 
+/// The two values of the second argument of a `LookUp`.
+const NEWEST_AT: bool = false;
+const FIRST_AFTER: bool = true;
+
 /// The [`LookUp`] at a cluster.
 pub fn look_up(client: &Client, moment: Moment, is_first: bool) -> Result<i64, Failure> {
     block_on(async {
@@ -176,16 +180,16 @@ impl Arguments {
             key: range.start,
             range_end: range.end,
             limit: self.limit,
-            revision: at(self.rev, false)?.max(0),
+            revision: at(self.rev, NEWEST_AT)?.max(0),
             sort_order: order.into(),
             sort_target: target.into(),
             serializable: self.consistency == "s",
             keys_only: self.keys_only,
             count_only: self.count_only,
-            min_mod_revision: at(self.min_mod_rev, true)?,
-            max_mod_revision: at(self.max_mod_rev, false)?,
-            min_create_revision: at(self.min_create_rev, true)?,
-            max_create_revision: at(self.max_create_rev, false)?,
+            min_mod_revision: at(self.min_mod_rev, FIRST_AFTER)?,
+            max_mod_revision: at(self.max_mod_rev, NEWEST_AT)?,
+            min_create_revision: at(self.min_create_rev, FIRST_AFTER)?,
+            max_create_revision: at(self.max_create_rev, NEWEST_AT)?,
         })
     }
 

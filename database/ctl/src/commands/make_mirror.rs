@@ -165,7 +165,7 @@ impl Mirror {
     /// Copies the changes from `start_revision` on; for 0 or 1, the present keys and then their
     /// changes. It only returns with a failure.
     async fn run(&self, mut start_revision: i64) -> Result<Exit, Failure> {
-        let range = KeyRange::from_arguments(&self.names.prefix, None, true, false)?;
+        let range = KeyRange::of_prefix(&self.names.prefix);
         if start_revision <= 1 {
             let revision = self.copy(&range).await?;
             let written = self.written.load(Ordering::Relaxed);

@@ -74,7 +74,8 @@ impl Context {
         }
         let mut options = self.global.client_options(self.program)?;
         // For these commands, `--insecure-discovery` is true by default.
-        if let Some(discovery) = self.global.discovery(true) {
+        let is_insecure_by_default = true;
+        if let Some(discovery) = self.global.discovery(is_insecure_by_default) {
             options = discovery.apply(options, &dns::Resolver::system())?;
         }
         Ok(self.options.get_or_init(|| options).clone())

@@ -183,7 +183,8 @@ impl Checks<'_> {
     /// Checks each member's version, and its use of the v2 API. `own_id` is the chosen member,
     /// which is asked at the given endpoint instead of its advertised URLs.
     async fn check_members(&mut self, own_id: u64) -> Result<(), Failure> {
-        let list = self.member.members(false).await?;
+        let linearizable = false;
+        let list = self.member.members(linearizable).await?;
         for member in list.members {
             let urls =
                 if member.id == own_id { std::slice::from_ref(&self.endpoint) } else { &member.client_ur_ls };

@@ -123,7 +123,8 @@ fn order_for(phase: &str) -> OrderRequest {
 
 /// Runs `back --force`, which lifts the fence of an etcd or a primary.
 async fn force_back(context: &Context, command: &Command, client: &Client) -> Result<Exit, Failure> {
-    let present = match state(client, false).await {
+    let with_clients = false;
+    let present = match state(client, with_clients).await {
         Ok(response) => parse(&response.json)?,
         Err(failure) if is_etcd(&failure) => return lift_fences(context, client).await,
         Err(failure) => return Err(failure),

@@ -86,7 +86,8 @@ pub(super) async fn after_scrub<T>(change: impl AsyncFn() -> Result<T, Failure>)
 async fn all_members(context: &Context) -> Result<Vec<(String, Client)>, Failure> {
     let options = context.client_options()?;
     let client = context.client()?;
-    let mut members = client.members(false).await?.members;
+    let linearizable = false;
+    let mut members = client.members(linearizable).await?.members;
     members.retain(|member| !member.client_ur_ls.is_empty());
     members.sort_by(|one, other| one.name.cmp(&other.name));
     let mut named = Vec::new();

@@ -25,7 +25,8 @@ impl<'c> Session<'c> {
         let ttl = if ttl_seconds > 0 { ttl_seconds } else { DEFAULT_TTL_SECONDS };
         let request = LeaseGrantRequest { ttl, id: 0 };
         let lease = call!(client, Forbidden, lease.lease_grant(request)).await?.id;
-        Ok(Session { client, lease, renewals: Box::pin(keep_alive(client, lease, false, |_| Ok(()))) })
+        let once = false;
+        Ok(Session { client, lease, renewals: Box::pin(keep_alive(client, lease, once, |_| Ok(()))) })
     }
 
     /// Renews the lease, and returns when it is lost. Nothing else renews it, so the caller must

@@ -52,8 +52,10 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     match context.printer().format {
         Format::Json => writeln!(out, "{}", report.to_json())?,
         _ if arguments.json => writeln!(out, "{}", report.to_json())?,
-        Format::Table => report.write(&mut out, true)?,
-        Format::Simple | Format::Fields | Format::Protobuf => report.write(&mut out, false)?,
+        format @ (Format::Table | Format::Simple | Format::Fields | Format::Protobuf) => {
+            let with_borders = format == Format::Table;
+            report.write(&mut out, with_borders)?;
+        }
     }
     out.flush()?;
     Ok(report.verdict().exit())

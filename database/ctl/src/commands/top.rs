@@ -87,9 +87,9 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         loop {
             let progress_line = || "Counting the sizes of the keys; --no-sizes leaves them out".to_owned();
             let top = if refreshes {
-                gather(&members, arguments, false).await?
+                gather(&members, arguments, Counting::Report).await?
             } else {
-                show_while(progress_line, gather(&members, arguments, true)).await?
+                show_while(progress_line, gather(&members, arguments, Counting::Await)).await?
             };
             let text = match format {
                 Format::Json => format!("{}\n", top.to_json(arguments.rows.into())),
@@ -158,9 +158,18 @@ async fn find_members(options: &Options) -> Result<Vec<Source>, Failure> {
     Ok(members)
 }
 
-/// Asks the members. It fails if none of them answers. With `waits`, it waits for a member that is
-/// counting sizes; otherwise the result only says that they are being counted.
-async fn gather(members: &[Source], arguments: &Arguments, waits: bool) -> Result<Top, Failure> {
+/// What to do about a member that is counting sizes.
+#[derive(Clone, Copy)]
+enum Counting {
+    /// Wait until it has finished.
+    Await,
+    /// Only say in the result that they are being counted.
+    Report,
+}
+
+/// Asks the members. It fails if none of them answers.
+async fn gather(members: &[Source], arguments: &Arguments, counting: Counting) -> Result<Top, Failure> {
+    let waits = matches!(counting, Counting::Await);
     let prefix = &arguments.prefix;
     let mut top = Top::of(arguments.prefix.clone());
     let request = TrafficRequest { seconds: arguments.last, prefix: prefix.clone() };

@@ -107,7 +107,8 @@ pub(super) fn take_over_unless_refused<T>(
     let mut member = MemberConfig { cluster_id, member_id, members: members.collect(), ..member(config)? };
     if member.peer_tls.is_none() {
         // The flags need not name the members that have TLS.
-        member.peer_tls = config.peer_tls.as_ref().and_then(|files| peer_files(files, false).ok());
+        let is_alone = false;
+        member.peer_tls = config.peer_tls.as_ref().and_then(|files| peer_files(files, is_alone).ok());
     }
     unless_refused(config, &member, read, take_over)
 }

@@ -211,7 +211,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 
 /// Deletes all keys with a prefix, and returns the store's revision after the deletion.
 pub async fn remove(client: &Client, prefix: &str) -> Result<i64, Failure> {
-    let KeyRange { start: key, end: range_end } = KeyRange::from_arguments(prefix, None, true, false)?;
+    let KeyRange { start: key, end: range_end } = KeyRange::of_prefix(prefix);
     let request = DeleteRangeRequest { key, range_end, prev_kv: false };
     let send = async |channel| client::kv(channel).delete_range(request.clone()).await;
     // A second deletion does no harm. Millions of keys may take a while.

@@ -41,7 +41,8 @@ impl Caller {
     pub fn send(&mut self, call: &Call) -> Option<StreamId> {
         let method = call.rpc_method();
         let head = self.heads.entry(method as usize).or_insert_with(|| self.connection.head(method.path()));
-        self.connection.http().call(head, true, |out| call.encode(out))
+        let is_last_message = true;
+        self.connection.http().call(head, is_last_message, |out| call.encode(out))
     }
 
     /// Waits for events, and returns how many calls they end. Fails if one of the calls has failed.

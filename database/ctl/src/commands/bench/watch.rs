@@ -107,11 +107,12 @@ impl Watchers {
         let (key, range_end) = convert::ends(span);
         let create = RequestUnion::CreateRequest(WatchCreateRequest { key, range_end, ..Default::default() });
         let create = WatchRequest { request_union: Some(create) }.encode_to_vec();
+        let is_last_message = false;
         let mut streams: BTreeMap<StreamId, Messages> = BTreeMap::new();
         loop {
             while wanted > 0
                 && let Some(stream) =
-                    connection.http().call(&mut head, false, |out| out.extend_from_slice(&create))
+                    connection.http().call(&mut head, is_last_message, |out| out.extend_from_slice(&create))
             {
                 streams.insert(stream, Messages::default());
                 wanted -= 1;

@@ -99,7 +99,8 @@ impl Target {
         let Some(key) = or_variable(&self.key, "ETCDCTL_WATCH_KEY") else {
             return Err(Failure::usage("bad number of arguments: expected a key"));
         };
-        let range = KeyRange::from_arguments(key, range_end.as_deref(), self.prefix, false)
+        let from_key = false;
+        let range = KeyRange::from_arguments(key, range_end.as_deref(), self.prefix, from_key)
             .map_err(|_| Failure::usage("`range_end` and `--prefix` are mutually exclusive"))?;
         Ok(WatchCreateRequest {
             key: range.start,
