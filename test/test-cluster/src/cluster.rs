@@ -20,7 +20,7 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
-use synod_test_support::free_ports;
+use synod_test_support::{Wait, free_ports};
 use tempfile::TempDir;
 
 use crate::process::{Process, Signal};
@@ -202,13 +202,11 @@ impl Cluster {
     /// Ends a member with a signal, and waits until it has exited. Fails if it does not run, or
     /// still runs after [`READY_WAIT_MAX`].
     pub fn stop(&mut self, index: usize, signal: Signal) -> anyhow::Result<()> {
-        let (member, began) = (&mut self.members[index], Instant::now());
-        member.process.as_ref().context("only a running member can be stopped")?.signal(signal)?;
-        while member.exit_status().is_none() {
-            if began.elapsed() > READY_WAIT_MAX {
-                return Err(member.error(format!("did not exit within {READY_WAIT_MAX:?}")));
-            }
-            std::thread::sleep(POLL);
+        let member = &mut self.members[index];
+        let process = member.process.as_mut().context("only a running member can be stopped")?;
+        process.signal(signal)?;
+        if process.wait_for_exit(READY_WAIT_MAX).is_none() {
+            return Err(member.error(format!("did not exit within {READY_WAIT_MAX:?}")));
         }
         member.kill();
         Ok(())
@@ -226,12 +224,9 @@ impl Cluster {
 
     /// Waits until all running members are ready.
     pub fn wait_until_ready(&mut self) -> anyhow::Result<()> {
-        let began = Instant::now();
-        while !self.all_ready()? {
-            if began.elapsed() > READY_WAIT_MAX {
-                bail!("the members did not serve clients within {READY_WAIT_MAX:?}; {}", self.log_tails());
-            }
-            std::thread::sleep(POLL);
+        let is_ready = Wait::up_to(READY_WAIT_MAX).pausing(POLL).until(|| self.all_ready())?;
+        if !is_ready {
+            bail!("the members did not serve clients within {READY_WAIT_MAX:?}; {}", self.log_tails());
         }
         Ok(())
     }

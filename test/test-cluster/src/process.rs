@@ -6,10 +6,12 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use rustix::process::{Pid, Rlimit, getrlimit, prlimit};
 pub use rustix::process::{Resource, Signal};
+use synod_test_support::Wait;
 use synod_trial::Child;
 
 use crate::command;
@@ -54,6 +56,11 @@ impl Process {
     /// Its exit status, if it has exited.
     pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().ok().flatten()
+    }
+
+    /// Its exit status, if it exits within `patience`.
+    pub fn wait_for_exit(&mut self, patience: Duration) -> Option<ExitStatus> {
+        Wait::up_to(patience).retry(|| self.exit_status().ok_or(())).ok()
     }
 
     /// Whether all its threads have stopped. After SIGSTOP each finishes its system call first.

@@ -5,13 +5,13 @@ use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use serde_json::Value;
+use synod_test_cluster::Process;
 use synod_test_cluster::command::{output, run, words};
-use synod_test_cluster::{POLL, Process};
-use synod_test_support::free_ports;
+use synod_test_support::{Wait, free_ports};
 
 use super::Release;
 
@@ -108,14 +108,7 @@ impl Container {
 
     /// Runs a command until it succeeds.
     fn repeat(&self, arguments: &str) -> anyhow::Result<()> {
-        let began = Instant::now();
-        loop {
-            match output(&mut self.command(&[], arguments)) {
-                Ok(_) => return Ok(()),
-                Err(error) if began.elapsed() > WAIT_MAX => return Err(error),
-                Err(_) => std::thread::sleep(POLL),
-            }
-        }
+        Wait::up_to(WAIT_MAX).retry(|| output(&mut self.command(&[], arguments))).map(drop)
     }
 
     /// Checks that the client of S3 connects over TLS, which it refuses without any authority.
@@ -125,13 +118,12 @@ impl Container {
         let endpoint = format!("AWS_ENDPOINT_URL=https://{}", listener.local_addr()?);
         let variables = [&endpoint, "AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b", "AWS_REGION=us-east-1"];
         let mut client = Process::spawn(&mut self.command(&variables, "backup list s3://bucket/prefix"))?;
-        let began = Instant::now();
-        while listener.accept().is_err() {
-            if client.exit_status().is_some() || began.elapsed() > WAIT_MAX {
-                bail!("the program in the image does not connect to S3 over TLS");
-            }
-            std::thread::sleep(POLL);
-        }
+        let mut has_connected = false;
+        Wait::up_to(WAIT_MAX).until(|| {
+            has_connected = listener.accept().is_ok();
+            anyhow::Ok(has_connected || client.exit_status().is_some())
+        })?;
+        ensure!(has_connected, "the program in the image does not connect to S3 over TLS");
         Ok(())
     }
 }

@@ -20,10 +20,10 @@ mod tables;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 use clap::Args;
-use synod_test_cluster::{Cluster, POLL, Process, Program, READY_LINE, READY_WAIT_MAX, ServerKind, command};
-use synod_test_support::free_ports;
+use synod_test_cluster::{Cluster, Process, Program, READY_LINE, READY_WAIT_MAX, ServerKind, command};
+use synod_test_support::{Wait, free_ports};
 
 use crate::etcdctl::{COMMAND_MAX, Etcdctl, Output, Stop};
 use normalize::Names;
@@ -153,14 +153,15 @@ impl Server {
             endpoints[0].as_ref(),
         ];
         let (began, mut process) = (Instant::now(), Process::start(&words.map(Into::into), &log)?);
-        while let output = std::fs::read_to_string(&log)?
-            && !output.contains(READY_LINE)
-        {
-            if process.exit_status().is_some() || began.elapsed() > READY_WAIT_MAX {
-                bail!("`dev` did not serve clients within {READY_WAIT_MAX:?}:\n{output}");
-            }
-            std::thread::sleep(POLL);
-        }
+        let mut output = String::new();
+        Wait::up_to(READY_WAIT_MAX).until(|| {
+            output = std::fs::read_to_string(&log)?;
+            anyhow::Ok(output.contains(READY_LINE) || process.exit_status().is_some())
+        })?;
+        ensure!(
+            output.contains(READY_LINE),
+            "`dev` did not serve clients within {READY_WAIT_MAX:?}:\n{output}"
+        );
         Ok(Self::started("synod dev", endpoints.join(","), began.elapsed(), process))
     }
 
@@ -176,18 +177,15 @@ impl Server {
                 Expected::Effect(command, words) => Stop::AtOutputOf(command, words),
                 _ => Stop::Never,
             };
-            let began = Instant::now();
-            let output = loop {
+            let last = Wait::up_to(COMMAND_MAX).retry(|| {
                 // A command that hangs is a failed step, not the end of the run.
                 let output = Etcdctl::stock(&self.endpoints).run(&words, step.stdin, stop);
                 let output = output
                     .unwrap_or_else(|error| Output { stdout: format!("{error:#}"), ..Output::default() });
                 // etcd refuses changes until its members have known the leader for five seconds.
-                if !output.error.contains("unhealthy cluster") || began.elapsed() > COMMAND_MAX {
-                    break output;
-                }
-                std::thread::sleep(POLL);
-            };
+                if output.error.contains("unhealthy cluster") { Err(output) } else { Ok(output) }
+            });
+            let (Ok(output) | Err(output)) = last;
             names.note(&output.stdout);
             Output {
                 stdout: names.normalize(&output.stdout),

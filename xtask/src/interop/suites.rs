@@ -12,9 +12,9 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
-use synod_test_cluster::{POLL, Process, Program, repository};
+use synod_test_cluster::{Process, Program, repository};
 
 use super::shards::{self, Boundaries};
 
@@ -258,15 +258,9 @@ fn shell(folder: &Path, wrapper: &[OsString], script: &str, log: &Path) -> anyho
         repository::root().join("xtask/src/interop").display(),
     );
     File::create(log)?;
-    let began = Instant::now();
     let mut process = Process::start(&[wrapper, &["sh".into(), "-c".into(), script.into()]].concat(), log)?;
-    loop {
-        if let Some(status) = process.exit_status() {
-            return Ok(status.success());
-        }
-        ensure!(began.elapsed() < TIME_MAX, "not done within {TIME_MAX:?}: see {}", log.display());
-        std::thread::sleep(POLL);
-    }
+    let status = process.wait_for_exit(TIME_MAX);
+    Ok(status.with_context(|| format!("not done within {TIME_MAX:?}: see {}", log.display()))?.success())
 }
 
 /// The words that give a command a network and process ids of its own.

@@ -4,10 +4,11 @@ use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use synod_test_cluster::Process;
+use synod_test_support::Wait;
 use tempfile::TempDir;
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -138,15 +139,10 @@ pub fn until(what: &str, holds: impl FnMut() -> anyhow::Result<bool>) -> anyhow:
 fn until_within(
     patience: Duration,
     what: &str,
-    mut holds: impl FnMut() -> anyhow::Result<bool>,
+    holds: impl FnMut() -> anyhow::Result<bool>,
 ) -> anyhow::Result<()> {
-    let began = Instant::now();
-    while !holds()? {
-        if began.elapsed() > patience {
-            bail!("waited in vain for {what}");
-        }
-        std::thread::sleep(LOOK_AGAIN);
-    }
+    let has_held = Wait::up_to(patience).pausing(LOOK_AGAIN).until(holds)?;
+    ensure!(has_held, "waited in vain for {what}");
     Ok(())
 }
 

@@ -1,9 +1,10 @@
 //! Nodes in real time, written for `sh`: a sound one, and those that break the protocol.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, test_kill_process};
 use synod_external::Recording;
+use synod_test_support::wait_for;
 
 use crate::Node;
 
@@ -91,14 +92,13 @@ fn no_process_is_left_behind() {
 }
 
 fn wait_for_the_end_of(pid: &str) {
-    let began = Instant::now();
     // In a container, nobody may wait for an orphan.
     let is_zombie =
         || std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| stat.contains(") Z "));
-    while test_kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap()).is_ok() && !is_zombie() {
-        assert!(began.elapsed() < Duration::from_secs(60), "{pid} still runs");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_for(|| {
+        let exists = test_kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap()).is_ok();
+        if exists && !is_zombie() { Err(format!("{pid} still runs")) } else { Ok(()) }
+    });
 }
 
 #[test]

@@ -6,9 +6,11 @@
 use std::io::{BufRead, BufReader, Read, Write, stdin};
 use std::path::{Path, PathBuf};
 use std::process::{ChildStderr, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_lrpc::{Client, Interface};
+pub use synod_test_support::PATIENCE;
+use synod_test_support::wait_for;
 use synod_trial::Child;
 
 pub const ECHO: u32 = 1;
@@ -24,8 +26,6 @@ pub const COUNT: u32 = 6;
 pub const CLIENTS: usize = 3;
 /// Not a whole number of words.
 pub const STACK_BYTES: usize = 70_001;
-/// Reached only if a test fails.
-pub const PATIENCE: Duration = Duration::from_secs(60);
 
 const HOST_TEST: &str = "calls::bytes_of_every_size_come_back";
 
@@ -103,11 +103,7 @@ impl Process {
 }
 
 pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !condition() {
-        assert!(Instant::now() < deadline, "expected that {what}");
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    wait_for(|| condition().then_some(()).ok_or_else(|| format!("expected that {what}")));
 }
 
 fn play(role: &str, path: &Path) -> ! {

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 use synod_protocols::consensus::replicated as released;
 use synod_replicated::{Config, Error, Problem, Replicated, StateMachine, Status};
+use synod_test_support::wait_for;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -71,14 +72,11 @@ impl Site {
 
 /// Waits for a status. The crate has no event for that, so this asks again and again.
 fn until<T>(node: &Node, found: impl Fn(Result<Status, Error>) -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(found) = found(node.status()) {
-            return found;
-        }
-        assert!(began.elapsed() < LIMIT, "expected another status, found {:?}", node.status());
-        std::thread::park_timeout(Duration::from_millis(10));
-    }
+    wait_for(|| {
+        let status = node.status();
+        let problem = format!("expected another status, found {status:?}");
+        found(status).ok_or(problem)
+    })
 }
 
 fn stops(node: &Node) -> String {

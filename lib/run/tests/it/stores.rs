@@ -13,6 +13,7 @@ use synod_protocols::consensus::replicated::{Error, Replicated};
 use synod_protocols::replication::{quorum, view_service};
 use synod_protocols::{gossip, routing};
 use synod_run::{Config, Node, Portable};
+use synod_test_support::wait_for;
 use synod_trial::Child;
 
 #[expect(dead_code, reason = "the test calls `run` in place of `main`")]
@@ -158,14 +159,12 @@ fn stores_text<M: Describe + Portable<Job = Never>>(options: &[(&str, &str)], wr
             M::parse_command(name, &Arguments(words.iter().map(|word| (None, *word)).collect())).unwrap();
         format!("{:?}", nodes[index].call(command, Duration::from_secs(2)))
     };
-    let start = std::time::Instant::now();
-    loop {
-        let (written, read) = (call(writer, "put", &["colour", "blue"]), call(reader, "get", &["colour"]));
-        if (written.contains("written") || written.contains("stored")) && read.contains("blue") {
-            return;
-        }
-        assert!(start.elapsed() < LIMIT, "expected the value, found {written} and {read}");
-    }
+    wait_for(|| {
+        let written = call(writer, "put", &["colour", "blue"]);
+        let read = call(reader, "get", &["colour"]);
+        let has_spread = (written.contains("written") || written.contains("stored")) && read.contains("blue");
+        has_spread.then_some(()).ok_or_else(|| format!("expected the value, found {written} and {read}"))
+    });
 }
 
 #[test]

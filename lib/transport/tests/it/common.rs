@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rcgen::KeyPair;
+use synod_test_support::Wait;
 use synod_transport::{Config, Delivery, Greeter, PeerAddresses, PeerCounts, Permit, Transport};
 use tokio::runtime::Runtime;
 
@@ -134,16 +135,12 @@ impl Node {
     }
 }
 
-/// Polls a condition.
+/// Polls a condition. There is no pause, because some conditions send frames until a queue is full.
 #[track_caller]
 pub fn until<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(value) = condition() {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "expected {what}");
-        std::thread::yield_now();
+    match Wait::up_to(PATIENCE).pausing(Duration::ZERO).retry(|| condition().ok_or(())) {
+        Ok(value) => value,
+        Err(()) => panic!("expected {what}"),
     }
 }
 

@@ -6,18 +6,16 @@ use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use synod_test_support::free_ports;
+use synod_test_support::{PATIENCE, free_ports};
+pub use synod_test_support::{wait_for, wait_until};
 use synod_trial::{Child, Signal};
 use tempfile::TempDir;
 
 /// The exit code, the standard output and the standard error of a script.
 pub type Outcome = (i32, String, String);
 
-/// Timeout of every wait. Only a machine that is stuck takes this long.
-const PATIENCE: Duration = Duration::from_secs(60);
 const PORTS: [&str; 6] = ["CLIENT", "PEER", "METRICS", "EXTRA", "CLIENT2", "PEER2"];
 
 /// Its scripts get the variables of `setups/README.md` and two more ports. The links `synod`,
@@ -220,22 +218,5 @@ impl Member {
     pub fn stop(mut self) {
         self.terminate();
         assert_eq!(self.wait(), Some(0), "{}", self.log());
-    }
-}
-
-/// Polls until `condition` holds.
-pub fn wait_until(mut condition: impl FnMut() -> bool) {
-    wait_for(|| condition().then_some(()).ok_or_else(|| "the condition never held".to_owned()));
-}
-
-/// Polls until `attempt` succeeds, or fails with its last problem.
-pub fn wait_for<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let began = Instant::now();
-    loop {
-        match attempt() {
-            Ok(value) => return value,
-            Err(problem) => assert!(began.elapsed() < PATIENCE, "{problem}"),
-        }
-        std::thread::sleep(Duration::from_millis(10));
     }
 }

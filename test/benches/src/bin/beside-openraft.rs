@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_benches::{Outcome, cpu_time, free_addresses};
 use synod_replicated::{Config, StateMachine};
+use synod_test_support::Wait;
 use synod_trial::Child;
 use synod_trial::load::Plan;
 
@@ -105,13 +106,8 @@ fn put(key: usize) -> String {
 
 /// Repeats a request until the group takes it.
 fn insist(address: SocketAddr, path: &str, body: &str) -> Outcome<()> {
-    let began = Instant::now();
-    loop {
-        match connect(address).and_then(|mut stream| post(&mut stream, path, body)) {
-            Err(_) if began.elapsed().as_secs() < 30 => std::thread::park_timeout(Duration::from_millis(100)),
-            ended => return ended,
-        }
-    }
+    let wait = Wait::up_to(Duration::from_secs(30)).pausing(Duration::from_millis(100));
+    wait.retry(|| connect(address).and_then(|mut stream| post(&mut stream, path, body)))
 }
 
 /// Returns the number of puts.

@@ -1,11 +1,12 @@
 //! Makes the syncs of a running member slow. strace does that for any program, also one in Go.
 
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use synod_test_cluster::command::{output, words};
 use synod_test_cluster::{Member, Process};
+use synod_test_support::Wait;
 
 const ATTACH_WAIT_MAX: Duration = Duration::from_secs(5);
 
@@ -21,10 +22,8 @@ pub fn attach(member: &Member, time: Duration) -> anyhow::Result<Process> {
     command.args(["-f", "-qq", "-o/dev/null", "--trace=fsync,fdatasync", &format!("--attach={id}")]);
     command.arg(format!("--inject=fsync,fdatasync:delay_enter={}", time.as_micros()));
     let tracer = Process::spawn(command.stdin(Stdio::null()).stderr(Stdio::null()))?;
-    let began = Instant::now();
-    while !process.is_traced() {
-        ensure!(began.elapsed() < ATTACH_WAIT_MAX, "strace did not attach to {}", member.name);
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    let wait = Wait::up_to(ATTACH_WAIT_MAX).pausing(Duration::from_millis(1));
+    let is_traced = wait.until(|| anyhow::Ok(process.is_traced()))?;
+    ensure!(is_traced, "strace did not attach to {}", member.name);
     Ok(tracer)
 }

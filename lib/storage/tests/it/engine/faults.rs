@@ -10,6 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use synod_storage::kv::{Batch, FjallKv, FjallOptions, FjallViews, Job, Kv, KvError, Reader, Space, Span};
+use synod_test_support::wait_until;
 use tempfile::TempDir;
 
 use super::limits::{Limit, is_own_process};
@@ -152,10 +153,7 @@ fn threads_go_on_after_a_failure_and_end_during_one() {
     assert_eq!(count(&FjallKv::open(directory.path(), options()).unwrap()), 100);
 }
 
+#[track_caller]
 fn until_trouble(views: &FjallViews, expected: bool) {
-    let began = Instant::now();
-    while views.trouble().is_some() != expected {
-        assert!(began.elapsed() < Duration::from_secs(30), "expected trouble: {expected}");
-        thread::sleep(Duration::from_millis(1));
-    }
+    wait_until(|| views.trouble().is_some() == expected);
 }

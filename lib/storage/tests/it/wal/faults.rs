@@ -3,8 +3,8 @@
 use super::disk::{Faults, MemoryDirectory};
 use super::{create, fill, open, options, payload, reopen, write};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
+use synod_test_support::wait_until;
 
 // Guarantee (log): After a failed sync, the log accepts no more writes.
 #[test]
@@ -131,14 +131,6 @@ fn a_segment_that_is_not_ready_yet_is_seen_and_holds_nobody_up() {
     assert_eq!(preparation.steps(), steps, "the thread has work, and makes no progress");
     drop(closed);
     wait_until(|| preparation.steps().is_none());
-}
-
-fn wait_until(condition: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(10), "the condition does not hold after 10 s");
-        std::thread::yield_now();
-    }
 }
 
 #[test]
