@@ -1,14 +1,15 @@
 //! A child process that is killed when it is dropped.
 
 use std::ffi::OsString;
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
+#[cfg(target_os = "linux")]
 use rustix::process::{Pid, Rlimit, getrlimit, prlimit};
 pub use rustix::process::{Resource, Signal};
 use synod_test_support::Wait;
@@ -46,6 +47,37 @@ impl Process {
     /// Starts a command unchanged.
     pub fn spawn(command: &mut Command) -> anyhow::Result<Self> {
         Ok(Self { child: Child::spawn(command).with_context(|| format!("cannot start {command:?}"))? })
+    }
+
+    /// Starts a command whose standard output and standard error replace the content of `log`.
+    pub fn spawn_with_log(command: &mut Command, log: &Path) -> anyhow::Result<Self> {
+        let output = File::create(log)?;
+        let errors = output.try_clone()?;
+        Self::spawn(command.stdout(output).stderr(errors))
+    }
+
+    /// Waits until its `log` has `words`. Fails with the log if it exits without them, or after
+    /// `patience`.
+    pub fn wait_for_words(&mut self, log: &Path, words: &str, patience: Duration) -> anyhow::Result<()> {
+        let mut text = String::new();
+        let has_words = Wait::up_to(patience).until(|| {
+            // The log is read afterwards, so that the last words before an exit count.
+            let has_ended = self.exit_status().is_some();
+            text = String::from_utf8_lossy(&std::fs::read(log)?).into_owned();
+            ensure!(text.contains(words) || !has_ended, "it has ended without {words:?}: {text}");
+            anyhow::Ok(text.contains(words))
+        })?;
+        ensure!(has_words, "no {words:?} within {patience:?}: {text}");
+        Ok(())
+    }
+
+    /// Stops it with SIGTERM, which must end it successfully within `patience`.
+    pub fn stop(&mut self, patience: Duration) -> anyhow::Result<()> {
+        self.signal(Signal::TERM)?;
+        let status = self.wait_for_exit(patience);
+        let status = status.with_context(|| format!("a server still runs {patience:?} after SIGTERM"))?;
+        ensure!(status.success(), "a server has stopped with {status}");
+        Ok(())
     }
 
     /// Its process id.
@@ -86,7 +118,8 @@ impl Process {
         self.child.signal(signal).context("cannot send a signal to a process")
     }
 
-    /// Sets a resource limit of the process, and returns the old one.
+    /// Sets a resource limit of the process, and returns the old one. Only Linux can do that.
+    #[cfg(target_os = "linux")]
     pub fn limit(&self, resource: Resource, bound: Option<u64>) -> anyhow::Result<Option<u64>> {
         // The hard limit stays, so that the soft limit can be raised again without privileges.
         let limit = Rlimit { current: bound, maximum: getrlimit(resource).maximum };

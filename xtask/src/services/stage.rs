@@ -1,21 +1,20 @@
 //! [`Stage`]: the directory and the processes of one check.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use synod_test_cluster::Process;
+use synod_test_cluster::{Process, ShellDirectory};
 use synod_test_support::Wait;
-use tempfile::TempDir;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// A temporary directory in which lines of the shell run, with `synod` in their `PATH`.
-pub struct Stage(TempDir);
+pub struct Stage(ShellDirectory);
 
 /// A free port of the loopback address.
 pub fn port() -> anyhow::Result<u16> {
@@ -25,14 +24,11 @@ pub fn port() -> anyhow::Result<u16> {
 
 impl Stage {
     pub fn new(program: &Path) -> anyhow::Result<Stage> {
-        let stage = Stage(TempDir::new()?);
-        fs::create_dir(stage.path("bin"))?;
-        std::os::unix::fs::symlink(program, stage.path("bin/synod"))?;
-        Ok(stage)
+        ShellDirectory::new(program, &["synod"]).map(Stage)
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.0.path(name)
     }
 
     /// Writes a private file.
@@ -45,12 +41,9 @@ impl Stage {
         String::from_utf8_lossy(&fs::read(self.path(name)).unwrap_or_default()).into_owned()
     }
 
-    /// None of the user's settings may point a program at a real realm, cluster or proxy.
+    /// Kerberos finds its files here, and not where the machine has its own.
     fn shell(&self, line: &str) -> Command {
-        let mut shell = Command::new("sh");
-        shell.args(["-c", line]).current_dir(&self.0).stdin(Stdio::null()).env_clear();
-        let path = std::env::var("PATH").unwrap_or_default();
-        shell.env("PATH", format!("{}:{path}:/usr/sbin", self.path("bin").display()));
+        let mut shell = self.0.shell("-c", line);
         let files =
             [("KRB5_CONFIG", "krb5.conf"), ("KRB5_KDC_PROFILE", "kdc.conf"), ("KRB5CCNAME", "tickets")];
         shell.envs(
@@ -91,14 +84,10 @@ impl Stage {
 
     /// Starts a server whose output goes to `NAME.log`, and waits until that has `ready`.
     pub fn start(&self, name: &str, line: &str, ready: &str) -> anyhow::Result<Process> {
-        let file = format!("{name}.log");
-        let log = File::create(self.path(&file))?;
-        let mut process =
-            Process::spawn(self.shell(&format!("exec {line}")).stdout(log.try_clone()?).stderr(log))?;
-        until(&format!("{ready:?} from `{line}`"), || {
-            ensure!(process.exit_status().is_none(), "`{line}` has ended");
-            Ok(self.read(&file).contains(ready))
-        })?;
+        let log = self.path(&format!("{name}.log"));
+        let mut process = Process::spawn_with_log(&mut self.shell(&format!("exec {line}")), &log)?;
+        process.wait_for_words(&log, ready, PATIENCE).with_context(|| format!("`{line}`"))?;
+        ensure!(process.exit_status().is_none(), "`{line}` has ended");
         Ok(process)
     }
 
@@ -118,7 +107,7 @@ impl Stage {
     }
 
     pub fn log_tails(&self) -> String {
-        let names = fs::read_dir(&self.0)
+        let names = fs::read_dir(self.0.root())
             .into_iter()
             .flatten()
             .flatten()
@@ -148,11 +137,5 @@ fn until_within(
 
 /// Stops a server with SIGTERM, which must end it well.
 pub fn stop(mut process: Process) -> anyhow::Result<()> {
-    process.signal(synod_test_cluster::Signal::TERM)?;
-    until("a server to stop", || Ok(process.exit_status().is_some()))?;
-    ensure!(
-        process.exit_status().is_some_and(|status| status.success()),
-        "a server has stopped with an error"
-    );
-    Ok(())
+    process.stop(PATIENCE)
 }

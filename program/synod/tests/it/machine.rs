@@ -1,17 +1,17 @@
 //! A directory with certificates and links to the program, in which shell scripts run it.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use synod_test_cluster::{Process, READY_LINE, ShellDirectory, Signal};
 use synod_test_support::{PATIENCE, free_ports};
 pub use synod_test_support::{wait_for, wait_until};
-use synod_trial::{Child, Signal};
-use tempfile::TempDir;
+use tempfile::NamedTempFile;
 
 /// The exit code, the standard output and the standard error of a script.
 pub type Outcome = (i32, String, String);
@@ -22,19 +22,16 @@ const PORTS: [&str; 6] = ["CLIENT", "PEER", "METRICS", "EXTRA", "CLIENT2", "PEER
 /// `etcd`, `etcdctl` and `etcdutl` are in their `PATH`, and connect to the port `CLIENT` by
 /// default.
 pub struct Machine {
-    directory: TempDir,
+    directory: ShellDirectory,
     ports: Vec<u16>,
 }
 
 impl Machine {
     pub fn new() -> Machine {
-        let directory = tempfile::tempdir().expect("a temporary directory");
+        let program = Path::new(env!("CARGO_BIN_EXE_synod"));
+        let names = ["synod", "etcd", "etcdctl", "etcdutl"];
+        let directory = ShellDirectory::new(program, &names).expect("a temporary directory");
         let machine = Machine { directory, ports: free_ports(PORTS.len()).expect("free ports") };
-        fs::create_dir(machine.path("bin")).expect("a folder");
-        for name in ["synod", "etcd", "etcdctl", "etcdutl"] {
-            let link = machine.path("bin").join(name);
-            std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_synod"), link).expect("a link");
-        }
         machine.make_certificates().expect("certificates");
         machine
     }
@@ -61,7 +58,7 @@ impl Machine {
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
+        self.directory.path(name)
     }
 
     /// The port in a variable.
@@ -74,13 +71,10 @@ impl Machine {
     }
 
     pub fn shell(&self, script: &str) -> Command {
-        let mut shell = Command::new("sh");
-        shell.args(["-euc", script]).current_dir(&self.directory).stdin(Stdio::null()).env_clear();
-        let path = std::env::var("PATH").unwrap_or_default();
-        shell.env("PATH", format!("{}:{path}", self.path("bin").display()));
+        let mut shell = self.directory.shell("-euc", script);
         shell.envs(PORTS.iter().zip(&self.ports).map(|(name, port)| (name, port.to_string())));
         shell.env("ETCDCTL_ENDPOINTS", self.endpoint()).env("ETCD", self.path("bin/etcd"));
-        shell.env("DATA", self.path("data")).env("PKI", self.directory.path());
+        shell.env("DATA", self.path("data")).env("PKI", self.directory.root());
         shell
     }
 
@@ -142,13 +136,10 @@ impl Machine {
 
     /// Starts a script that ends with `exec` of a member.
     pub fn start(&self, script: &str) -> Member {
-        let (log, path) =
-            tempfile::NamedTempFile::new_in(&self.directory).expect("a log").keep().expect("kept");
-        let copy = File::try_clone(&log).expect("a second handle");
-        Member {
-            process: Child::spawn(self.shell(script).stdout(log).stderr(copy)).expect("a shell"),
-            log: path,
-        }
+        let file = NamedTempFile::new_in(self.directory.root()).expect("a log");
+        let log = file.into_temp_path().keep().expect("kept");
+        let process = Process::spawn_with_log(&mut self.shell(script), &log).expect("a shell");
+        Member { process, log }
     }
 }
 
@@ -178,7 +169,7 @@ impl ServiceManager {
 
 /// A process that is killed when this is dropped.
 pub struct Member {
-    process: Child,
+    process: Process,
     log: PathBuf,
 }
 
@@ -190,25 +181,21 @@ impl Member {
     }
 
     pub fn wait_for_words(&mut self, words: &str) {
-        wait_for(|| {
-            let has_ended = self.has_ended();
-            let log = self.log();
-            assert!(log.contains(words) || !has_ended, "it has ended without {words:?}: {log}");
-            log.contains(words).then_some(()).ok_or_else(|| format!("no {words:?}: {log}"))
-        });
+        self.process.wait_for_words(&self.log, words, PATIENCE).unwrap_or_else(|error| panic!("{error:#}"));
     }
 
     pub fn wait_until_ready(&mut self) {
-        self.wait_for_words("ready to serve client requests");
+        self.wait_for_words(READY_LINE);
     }
 
     /// Waits for its end, and returns the exit code.
     pub fn wait(&mut self) -> Option<i32> {
-        wait_for(|| self.process.try_wait().expect("it is ours").ok_or_else(|| self.log())).code()
+        let status = self.process.wait_for_exit(PATIENCE);
+        status.unwrap_or_else(|| panic!("it still runs: {}", self.log())).code()
     }
 
     pub fn has_ended(&mut self) -> bool {
-        self.process.try_wait().expect("it is ours").is_some()
+        self.process.exit_status().is_some()
     }
 
     pub fn terminate(&self) {
@@ -216,7 +203,7 @@ impl Member {
     }
 
     pub fn stop(mut self) {
-        self.terminate();
-        assert_eq!(self.wait(), Some(0), "{}", self.log());
+        let stopped = self.process.stop(PATIENCE);
+        stopped.unwrap_or_else(|error| panic!("{error:#}: {}", self.log()));
     }
 }
