@@ -8,11 +8,10 @@ use synod_database::detector::{Cause, Motive, Notice};
 use synod_database::raft::Term;
 use synod_machine::{Input, NodeId};
 use synod_sim::Delay;
-use synod_sim::manual::{Cluster, Workers};
-use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::Operation;
 
 use crate::common::*;
+use crate::simulated::{self, Nodes};
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const SEEDS: std::ops::Range<u64> = 0..40;
@@ -21,19 +20,17 @@ fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-struct Members(Cluster<Node, Workers<Replica<MemoryKv>>>);
+struct Members(Nodes);
 
 impl Members {
     /// Members that have followed one leader for some seconds. The seed also chooses the moment.
     fn settled(nodes: &[NodeId], seed: u64) -> Members {
-        let mut members = Members(Cluster::with(Workers(BTreeMap::new())).seeded(seed));
+        let mut members = Members(simulated::seeded(seed));
         members.0.delay = Delay::micros(400, 600);
         for node in nodes {
-            let replica = open(config(*node, nodes));
             let raft = raft::Config { heartbeat_at_rest: Some(ms(250)), ..raft::Config::default() };
-            let machine = node_of(&replica, raft);
-            members.0.environment.0.insert(*node, replica);
-            members.0.start(*node, machine);
+            let node_config = NodeConfig::new(*node, GroupConfig::new(raft));
+            simulated::start(&mut members.0, *node, config(*node, nodes), node_config);
         }
         members.set_links(|_, _| true, true);
         members.pass(ms(10_000 + 27 * seed));

@@ -14,4 +14,5 @@ mod released;
 mod replacement;
 mod replica;
 mod shards;
+mod simulated;
 mod watch;

@@ -8,22 +8,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_machine::{Input, NodeId};
-use synod_sim::manual::{Cluster, Workers};
-use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{KeyRange, RangeRequest};
 
 use crate::common::*;
+use crate::simulated::{self, Nodes, Simulated};
 
 const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 struct World {
-    cluster: Cluster<Node, Workers<Replica<MemoryKv>>>,
-    /// The engines of nodes that are down.
-    engines: BTreeMap<NodeId, MemoryKv>,
+    cluster: Nodes,
     acknowledged: Vec<String>,
     flaws: Flaws,
     founders: Vec<NodeId>,
     votes: VoteConfig,
+}
+
+impl Simulated for World {
+    type Id = NodeId;
+
+    fn node_id(id: NodeId) -> NodeId {
+        id
+    }
+
+    fn cluster(&self) -> &Nodes {
+        &self.cluster
+    }
+
+    fn cluster_mut(&mut self) -> &mut Nodes {
+        &mut self.cluster
+    }
 }
 
 impl World {
@@ -32,9 +45,8 @@ impl World {
     }
 
     fn founded(seed: u64, flaws: Flaws, founders: Vec<NodeId>, votes: VoteConfig) -> World {
-        let cluster = Cluster::with(Workers(BTreeMap::new())).seeded(seed);
-        let mut world =
-            World { cluster, engines: BTreeMap::new(), acknowledged: Vec::new(), flaws, founders, votes };
+        let cluster = simulated::seeded(seed);
+        let mut world = World { cluster, acknowledged: Vec::new(), flaws, founders, votes };
         world.founders.clone().into_iter().for_each(|id| world.start(id));
         world
     }
@@ -45,50 +57,18 @@ impl World {
     }
 
     fn start_with(&mut self, me: NodeId, prepare: fn(&mut NodeConfig)) {
-        let engine = self.engines.remove(&me).unwrap_or_default();
-        let config =
+        let replica_config =
             changed(config(me, &self.founders), |it| (it.persist_entries, it.flaws) = (5, self.flaws));
-        let replica = Replica::open(config, engine).unwrap();
         let raft = raft::Config { retained_entries_max: 5, ..raft::Config::default() };
         let group = GroupConfig { flaws: self.flaws, ..GroupConfig::new(raft) };
         let mut config = changed(NodeConfig::new(me, group), |it| it.votes = self.votes);
         prepare(&mut config);
-        let node = Node::new(config, replica.start_state().unwrap());
-        self.cluster.environment.0.insert(me, replica);
-        self.cluster.start(me, node);
-    }
-
-    /// A power cut.
-    fn crash(&mut self, id: NodeId) {
-        self.cluster.crash(id, 0);
-        let replica = self.cluster.environment.0.remove(&id).unwrap();
-        let mut engine = replica.into_engine();
-        engine.crash(0);
-        self.engines.insert(id, engine);
-    }
-
-    /// Loses the disk of a node.
-    fn wipe(&mut self, id: NodeId) {
-        self.crash(id);
-        self.cluster.wipe(id);
-        self.engines.remove(&id);
+        simulated::start(&mut self.cluster, me, replica_config, config);
     }
 
     fn run(&mut self, millis: u64) {
         self.cluster.run(Duration::from_millis(millis), |_| ());
         assert_eq!(self.cluster.violation, None);
-    }
-
-    fn up(&self) -> Vec<NodeId> {
-        self.cluster.machines().map(|(id, _)| id).collect()
-    }
-
-    fn group(&self, id: NodeId) -> &Node {
-        self.cluster.machine(id).unwrap()
-    }
-
-    fn replica(&self, id: NodeId) -> &Replica<MemoryKv> {
-        &self.cluster.environment.0[&id]
     }
 
     fn leader(&mut self) -> NodeId {

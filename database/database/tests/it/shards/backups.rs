@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use synod_database::backup::PageOrder;
 use synod_database::shard_map::{AutoMode, Division, SpanSet};
-use synod_storage::kv::Span;
+use synod_storage::kv::{MemoryKv, Span};
 use synod_storage::mvcc::{CopyPage, SnapshotCursor};
 
 use super::*;
@@ -23,7 +23,7 @@ impl World {
                 compacted: view.compacted(),
                 until: view.revision(),
             };
-            let replica = self.cluster.environment.0.get_mut(&me).unwrap();
+            let replica = self.cluster.environment.replicas.get_mut(&me).unwrap();
             let out = work(replica, job);
             out.done.into_iter().for_each(|done| self.cluster.step(me, Input::Done(done)));
             let reply = out.replies.into_iter().next().map_or_else(|| self.wait(request), |(_, reply)| reply);

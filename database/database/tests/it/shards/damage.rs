@@ -17,7 +17,7 @@ fn lost_keys_can_be_given_up_during_a_copy() {
     let lost = Span { start: "a".into(), end: Some("b".into()) };
     world.start(1);
     world.run(1_000);
-    let engine = world.cluster.environment.0.get_mut(&NodeId(1)).unwrap().engine_mut();
+    let engine = world.cluster.environment.replicas.get_mut(&NodeId(1)).unwrap().engine_mut();
     engine.damage_block(Space::Current, lost);
     engine.scrub();
     world.run(1_000);
@@ -44,7 +44,7 @@ impl World {
         world.change(2, put("a", 0));
         world.change(2, put("b", 0));
         world.run(5_000);
-        world.cluster.environment.0.get_mut(&NodeId(1)).unwrap().engine_mut().persist().unwrap();
+        world.cluster.environment.replicas.get_mut(&NodeId(1)).unwrap().engine_mut().persist().unwrap();
         world.crash(1);
         world.run(3_000);
         world.change(2, put("a", 0));
@@ -53,7 +53,7 @@ impl World {
 
     /// The member finds that out only when it reads them.
     fn lose_keys(&mut self, id: u64) {
-        let replica = self.cluster.environment.0.get_mut(&NodeId(id)).unwrap();
+        let replica = self.cluster.environment.replicas.get_mut(&NodeId(id)).unwrap();
         replica.engine_mut().damage_block(Space::Current, Span::ALL);
     }
 }

@@ -18,7 +18,8 @@ impl World {
             (id, Survivor::decoded(survivor.encoded()).unwrap())
         };
         let survivors = self.up().into_iter().map(survivor).collect();
-        let replica = Replica::open(config(me, &self.members), self.engines.remove(&me).unwrap()).unwrap();
+        let engine = self.cluster.environment.engines.remove(&me).unwrap();
+        let replica = Replica::open(config(me, &self.members), engine).unwrap();
         let node = self.cluster.node(me);
         let saved: Vec<Write> = node.log.iter().map(|(_, write)| write.clone()).collect();
         let members = self.members.iter().map(|id| (*id, listed(id.0, false))).collect();
@@ -27,7 +28,7 @@ impl World {
             node.durable = Ticket(node.durable.0 + 1);
             node.log.push((node.durable, write.clone()));
         }
-        self.engines.insert(me, replica.into_engine());
+        self.cluster.environment.engines.insert(me, replica.into_engine());
         self.start(id);
         forced.map(drop)
     }

@@ -121,9 +121,7 @@ fn a_replica_that_has_lost_its_disk_does_not_stand_in_for_a_removed_one() {
         report.is_some_and(|report| report.persisted_held.contains(b"d"))
     };
     assert!(has_shard(&world) && !world.replica(5).is_restoring_shards());
-    world.crash(5);
-    world.engines.remove(&NodeId(5));
-    world.cluster.wipe(NodeId(5));
+    world.wipe(5);
     world.start_with(5, |config| config.recovers = true);
     suspend_copies(&mut world, [3, 5]);
     world.run(1);
@@ -132,7 +130,7 @@ fn a_replica_that_has_lost_its_disk_does_not_stand_in_for_a_removed_one() {
     assert!(world.replica(5).is_restoring_shards());
     let refusal = world.change_members(MembershipAction::Remove(NodeId(4)));
     assert_eq!(refusal, refused(ShardError::OnlyReplica { shard: 2 }));
-    world.cluster.environment.0.get_mut(&NodeId(5)).unwrap().suspend_copies(false);
+    world.cluster.environment.replicas.get_mut(&NodeId(5)).unwrap().suspend_copies(false);
     world.run_until("the shard", |world| has_shard(world) && !world.replica(5).is_restoring_shards());
 }
 
@@ -181,6 +179,6 @@ fn a_new_member_gets_the_shards_with_too_few_copies_unless_it_is_a_learner() {
 /// Keeps these members from copying shards, so that no repair completes.
 fn suspend_copies(world: &mut World, members: [u64; 2]) {
     for id in members {
-        world.cluster.environment.0.get_mut(&NodeId(id)).unwrap().suspend_copies(true);
+        world.cluster.environment.replicas.get_mut(&NodeId(id)).unwrap().suspend_copies(true);
     }
 }

@@ -19,11 +19,10 @@ use std::time::Duration;
 use synod_database::auth::Caller;
 use synod_database::shard_map::{AutoMode, ShardChange, ShardError};
 use synod_machine::{Input, NodeId, Output, RequestId};
-use synod_sim::manual::{Cluster, Workers};
-use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{KeyRange, Operation, Outcome, RangeRequest, RangeResponse};
 
 use crate::common::*;
+use crate::simulated::{self, Nodes, Simulated};
 
 /// The shards of a plan: the first key of each, and the members that shall hold it.
 type Shards<'s> = &'s [(&'static str, &'s [u64])];
@@ -32,13 +31,27 @@ type Shards<'s> = &'s [(&'static str, &'s [u64])];
 const SPREAD: Shards = &[("", &[1, 2, 3]), ("c", &[2, 3, 4]), ("f", &[1, 4])];
 
 struct World {
-    cluster: Cluster<Node, Workers<Replica<MemoryKv>>>,
+    cluster: Nodes,
     members: Vec<NodeId>,
-    /// The engines of nodes that are down.
-    engines: BTreeMap<NodeId, MemoryKv>,
     sharding: ShardingConfig,
     /// The quota with which a member starts, if it has one.
     quotas: BTreeMap<NodeId, u64>,
+}
+
+impl Simulated for World {
+    type Id = u64;
+
+    fn node_id(id: u64) -> NodeId {
+        NodeId(id)
+    }
+
+    fn cluster(&self) -> &Nodes {
+        &self.cluster
+    }
+
+    fn cluster_mut(&mut self) -> &mut Nodes {
+        &mut self.cluster
+    }
 }
 
 impl World {
@@ -46,15 +59,9 @@ impl World {
     fn new(seed: u64, configure: impl FnOnce(&mut ShardingConfig)) -> World {
         let mut sharding = ShardingConfig::default();
         configure(&mut sharding);
-        let cluster = Cluster::with(Workers(BTreeMap::new())).seeded(seed);
+        let cluster = simulated::seeded(seed);
         let members: Vec<NodeId> = (1..=5).map(NodeId).collect();
-        let mut world = World {
-            cluster,
-            members: members.clone(),
-            engines: BTreeMap::new(),
-            sharding,
-            quotas: BTreeMap::new(),
-        };
+        let mut world = World { cluster, members: members.clone(), sharding, quotas: BTreeMap::new() };
         members.iter().for_each(|id| world.start(id.0));
         world.leader();
         world
@@ -82,30 +89,17 @@ impl World {
 
     fn start_with(&mut self, id: u64, prepare: fn(&mut NodeConfig)) {
         let me = NodeId(id);
-        let engine = self.engines.remove(&me).unwrap_or_default();
-        let mut config = config(me, &self.members);
-        (config.persist_entries, config.sharding) = (5, self.sharding.clone());
-        config.quota_bytes_max = self.quotas.get(&me).copied().unwrap_or_default();
-        let replica = Replica::open(config, engine).unwrap();
+        let mut replica_config = config(me, &self.members);
+        replica_config.persist_entries = 5;
+        replica_config.sharding = self.sharding.clone();
+        replica_config.quota_bytes_max = self.quotas.get(&me).copied().unwrap_or_default();
         let raft = raft::Config { retained_entries_max: 5, ..raft::Config::default() };
         let config = changed(NodeConfig::new(me, GroupConfig::new(raft)), prepare);
-        let node = Node::new(config, replica.start_state().unwrap());
-        self.cluster.environment.0.insert(me, replica);
-        self.cluster.start(me, node);
+        simulated::start(&mut self.cluster, me, replica_config, config);
         for peer in self.up().into_iter().filter(|peer| *peer != me) {
             self.cluster.step(me, Input::Link { peer, up: true });
             self.cluster.step(peer, Input::Link { peer: me, up: true });
         }
-    }
-
-    /// A power cut. The other members notice it only by the silence.
-    fn crash(&mut self, id: u64) {
-        let id = NodeId(id);
-        self.cluster.crash(id, 0);
-        let replica = self.cluster.environment.0.remove(&id).unwrap();
-        let mut engine = replica.into_engine();
-        engine.crash(0);
-        self.engines.insert(id, engine);
     }
 
     fn run(&mut self, millis: u64) {
@@ -116,7 +110,7 @@ impl World {
 
     /// Lets a replica do all the work that can wait.
     fn idle(&mut self, id: NodeId) {
-        let (replica, mut out) = (self.cluster.environment.0.get_mut(&id).unwrap(), Output::default());
+        let (replica, mut out) = (self.cluster.environment.replicas.get_mut(&id).unwrap(), Output::default());
         while replica.idle(Mono::ZERO, &mut out) {}
         let now = self.cluster.now;
         self.cluster
@@ -133,18 +127,6 @@ impl World {
             assert!(self.cluster.now < deadline, "expected within a minute: {expected}");
             self.run(5);
         }
-    }
-
-    fn up(&self) -> Vec<NodeId> {
-        self.cluster.machines().map(|(id, _)| id).collect()
-    }
-
-    fn group(&self, id: u64) -> &Node {
-        self.cluster.machine(NodeId(id)).unwrap()
-    }
-
-    fn replica(&self, id: u64) -> &Replica<MemoryKv> {
-        &self.cluster.environment.0[&NodeId(id)]
     }
 
     fn leader(&mut self) -> u64 {

@@ -109,7 +109,7 @@ fn votes_are_spread_over_zones() {
     let voters =
         |world: &World| Vec::from_iter(world.group(4).raft().configuration().voters.iter().map(|id| id.0));
     assert_eq!(voters(&world), [1, 2, 3, 4, 5]);
-    for (replica, zone) in world.cluster.environment.0.values_mut().zip("aaabbc".chars()) {
+    for (replica, zone) in world.cluster.environment.replicas.values_mut().zip("aaabbc".chars()) {
         replica.set_zone(zone.into());
     }
     world.run_until("a vote in the third zone", |world| matches!(voters(world)[..], [_, _, 4, 5, 6]));
@@ -163,7 +163,8 @@ fn a_member_without_space_gives_its_shards_away() {
         let mut world = World::divided(1, &[("", &[1, 2, 3])], |_| ());
         world.fill("a", 10);
         if is_measured {
-            world.cluster.environment.0.get_mut(&NodeId(2)).unwrap().set_disk(DiskSpace::new(0, 1 << 30));
+            let replica = world.cluster.environment.replicas.get_mut(&NodeId(2)).unwrap();
+            replica.set_disk(DiskSpace::new(0, 1 << 30));
         } else {
             let alarm = Alarm { member: NodeId(2), kind: AlarmKind::NoSpace };
             world.ask(1, Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))));

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use synod_sim::Stream;
-use synod_storage::kv::Span;
+use synod_storage::kv::{MemoryKv, Span};
 use synod_storage::mvcc::*;
 
 use super::*;

@@ -120,9 +120,7 @@ fn a_late_report_from_a_lost_disk_does_not_hide_the_new_ones() {
     let is_report = |it: &&InFlight<Message>| (it.from.0, it.to.0) == (5, 1) && shard_bytes(&it.message) > 0;
     let mut late = Vec::new();
     world.cluster.run(Duration::from_secs(2), |it| late.extend(it.network.iter().filter(is_report).cloned()));
-    world.crash(5);
-    world.engines.remove(&NodeId(5));
-    world.cluster.wipe(NodeId(5));
+    world.wipe(5);
     world.start_with(5, |config| config.recovers = true);
     world.run(1);
     late.into_iter().for_each(|message| _ = world.cluster.receive(message));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use synod_database::watch::*;
 use synod_sim::Stream;
-use synod_storage::kv::Span;
+use synod_storage::kv::{MemoryKv, Span};
 use synod_storage::mvcc::{Event, *};
 
 use super::requests::{operation, range};
