@@ -57,6 +57,16 @@ fn no_export_repeats_the_control_characters_of_a_trace() {
     }
 }
 
+#[test]
+fn a_label_with_a_control_character_and_marks_is_text_in_svg() {
+    let trace = r#"{"synod_trace":1,"title":"run","nodes":[1],"names":{"1":"a\u0001<b>&"}}
+{"t":1,"w":"crash","n":1,"what":"crashes"}"#;
+    let text = synod_lab::export::export_trace(Form::Svg, trace, "", 0).expect("a trace");
+    let document = roxmltree::Document::parse(&text).expect("XML");
+    let mut labels = document.descendants().filter_map(|node| node.text());
+    assert!(labels.any(|label| label.contains("a\u{fffd}<b>&")), "{text}");
+}
+
 /// Uses the default regular expression of ShiViz, `(?<event>.*) (?<host>\S*) (?<clock>{.*})`, and
 /// its rules for clocks.
 #[test]

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use super::markup::escaped;
 use super::picture::{Kind, Picture};
 use crate::format::json::Quoted;
 use crate::words::joined;
@@ -81,8 +82,4 @@ fn list<'a, T, V: Display>(items: &'a [T], value: impl Fn(&'a T) -> V) -> String
 
 fn tenths(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
-}
-
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

@@ -7,9 +7,11 @@
 //! operation takes effect.
 
 mod html;
+mod markup;
 mod picture;
 mod svg;
 
 pub use html::{html, json};
+pub use markup::escaped;
 pub use picture::{Band, Bar, Kind, Lane, Picture, Problem};
 pub use svg::svg;

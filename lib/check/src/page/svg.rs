@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use super::markup::escaped;
 use super::picture::{Bar, CHARACTER_WIDTH, Kind, Picture};
 use crate::words::cut;
 
@@ -137,13 +138,4 @@ fn draw(text: &mut String, picture: &Picture, index: usize, bar: &Bar, x: &impl 
 /// As much of a text as fits into a width.
 fn fitting(text: &str, width: f64) -> String {
     cut(text, (width / CHARACTER_WIDTH) as usize)
-}
-
-fn escaped(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
-    // XML allows neither control characters nor these two.
-    text.replace(
-        |character: char| character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}'),
-        "\u{fffd}",
-    )
 }
