@@ -37,7 +37,9 @@ pub fn create(config: &ServeConfig) -> Result<(), Failure> {
 /// Creates one certificate for the hosts of these URLs, if it is requested and does not exist.
 pub fn create_one<'u>(files: &TlsFiles, urls: impl Iterator<Item = &'u Url>) -> Result<(), Failure> {
     let Some(years) = files.self_signed_years else { return Ok(()) };
-    if files.certificate.exists() && files.private_key.exists() {
+    // A crash or a full disk can leave a file empty.
+    let is_written = |path| fs::metadata(path).is_ok_and(|file| file.len() > 0);
+    if is_written(&files.certificate) && is_written(&files.private_key) {
         return Ok(());
     }
     let mut hosts: Vec<String> = urls.filter(|url| !url.is_file).map(|url| url.host.clone()).collect();
@@ -98,5 +100,9 @@ mod tests {
         create(&config).expect("it is there");
         assert_eq!(fs::read(&files.certificate).expect("it is there"), made);
         super::super::server_tls(&files).expect("certificate and key fit together");
+
+        fs::write(&files.private_key, "").expect("the key is emptied, as by a crash");
+        create(&config).expect("a new certificate");
+        super::super::server_tls(&files).expect("the new certificate and key fit together");
     }
 }
