@@ -462,7 +462,7 @@ impl Reader<'_> {
         if allowed > REQUEST_BYTES_MAX {
             self.notes.push(format!(
                 "--max-request-bytes {bytes} is lowered to {REQUEST_BYTES_MAX} (16 MiB), which is the largest \
-                 entry that the log can store"
+                 entry that the log can store; 64 KiB of it are kept for headers"
             ));
         } else if bytes > REQUEST_BYTES_WISE_MAX {
             self.notes.push(format!(
@@ -547,16 +547,19 @@ impl Reader<'_> {
 
     fn log(&mut self) -> Result<Log, ConfigError> {
         let is_json = logs_json(self.settings)?;
-        let outputs = self.setting("log-outputs");
-        let mut outputs: Vec<LogOutput> = split_list(&outputs.value)
-            .map(|output| match output {
+        let names = self.setting("log-outputs");
+        let mut outputs = Vec::new();
+        for name in split_list(&names.value) {
+            let output = match name {
                 // systemd copies the standard error of a service to its journal.
                 "default" | "stderr" | "/dev/stderr" | "systemd/journal" => LogOutput::Stderr,
                 "stdout" | "/dev/stdout" => LogOutput::Stdout,
                 file => LogOutput::File(PathBuf::from(file.strip_prefix("file://").unwrap_or(file))),
-            })
-            .collect();
-        outputs.dedup();
+            };
+            if !outputs.contains(&output) {
+                outputs.push(output);
+            }
+        }
         if outputs.is_empty() {
             outputs.push(LogOutput::Stderr);
         }

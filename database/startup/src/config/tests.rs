@@ -120,6 +120,7 @@ const EFFECTS: &[Effect] = &[
         c.web.as_ref().is_some_and(|web| web.url.port == 1 && web.may_write && web.hosts == ["a.example"])
     }),
     ("log-level=debug", |c| c.log.level == Level::DEBUG),
+    ("log-outputs=stderr,stdout,default", |c| c.log.outputs == [LogOutput::Stderr, LogOutput::Stdout]),
     ("log-outputs=stdout,/x", |c| c.log.outputs == [LogOutput::Stdout, LogOutput::File("/x".into())]),
     ("log-format=json", |c| c.log.is_json),
     ("logger=zap", |c| c.log.is_json),
