@@ -133,8 +133,11 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
             let (before, filled) = block_on(async {
                 demand_no_keys(&client, prefix).await?;
                 let before = resident_bytes(&options).await?;
-                bench::fill(&options, &writes(prefix, keys, 1)).await?;
-                let filled = resident_bytes(&options).await;
+                // The keys are deleted even if only some of them could be written.
+                let filled = match bench::fill(&options, &writes(prefix, keys, 1)).await {
+                    Ok(()) => resident_bytes(&options).await,
+                    Err(failure) => Err(failure),
+                };
                 clean_up(context, &client, prefix, *after).await?;
                 Ok((before, filled?))
             })?;
