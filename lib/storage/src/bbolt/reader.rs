@@ -195,7 +195,8 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
     fn page(&self, number: u64) -> Result<Page, BboltError> {
         let page_bytes = u64::from(self.meta.page_bytes);
         if !(META_PAGES..self.meta.pages).contains(&number) {
-            return Err(self.damage(number, format!("the file has pages 2 to {}", self.meta.pages)));
+            let last = self.meta.pages.saturating_sub(1);
+            return Err(self.damage(number, format!("the file has pages {META_PAGES} to {last}")));
         }
 
         let offset = number * page_bytes;
