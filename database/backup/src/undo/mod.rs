@@ -276,13 +276,13 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
     let (_, channel) = client.connect(0).await?;
     let done = Cell::new(0);
     let total = steps.iter().filter(|step| step.fate.writes()).count();
-    let write = async |step: &mut Step| {
+    let attempt = async |step: &mut Step| {
         let request = transaction(step);
         let mut kv = client::kv(channel.clone());
         let answer = match client.within_command_timeout(kv.txn(request.clone())).await {
             Ok(Ok(answer)) => answer.into_inner(),
             // The lease has ended since the preview.
-            Ok(Err(status)) if status.message().ends_with("lease not found") => {
+            Ok(Err(status)) if is_lease_gone(status.message()) => {
                 step.fate = Fate::IsOvertaken;
                 return Ok(());
             }
@@ -298,9 +298,12 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
             // After a timeout, a lost connection or a refused token, the call is repeated with
             // failover and login. The transaction's comparison makes that safe.
             _ => {
-                client
-                    .call(Repeat::Allowed, async |other| client::kv(other).txn(request.clone()).await)
-                    .await?
+                let repeat = async |other| match client::kv(other).txn(request.clone()).await {
+                    // An empty answer counts as a failed comparison.
+                    Err(status) if is_lease_gone(status.message()) => Ok(TxnResponse::default().into()),
+                    answer => answer,
+                };
+                client.call(Repeat::Allowed, repeat).await?
             }
         };
         let revision = answer.header.unwrap_or_default().revision;
@@ -310,12 +313,20 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
         } else {
             step.fate = Fate::IsOvertaken;
         }
+        Ok::<(), Failure>(())
+    };
+    let write = async |step: &mut Step| {
+        attempt(step).await?;
         done.update(|done| done + 1);
         Ok(())
     };
 
     let writes = steps.iter_mut().filter(|step| step.fate.writes()).map(write);
     show_while(|| format!("{} of {total} keys", done.get()), run_until_failure(writes)).await
+}
+
+fn is_lease_gone(message: &str) -> bool {
+    message.ends_with("lease not found")
 }
 
 /// Runs several writes at a time, and returns the first failure. No write begins after it, but
