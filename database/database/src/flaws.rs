@@ -98,6 +98,8 @@ pub enum MaintenanceFlaw {
     HoldEndsOnlyWithReport,
     /// The report of a backup does not make the sweep wait for it.
     SweepIgnoresBackups,
+    /// A mark keeps the time of its leader's clock, even if the mark before it has a later time.
+    MarkKeepsEarlierTime,
 }
 
 /// A known bug of a replica whose store is damaged. Tests switch one on and require the simulator

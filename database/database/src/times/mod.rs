@@ -16,6 +16,7 @@ use synod_storage::mvcc::{Revision, Store, StoreError, View};
 
 pub use self::setbacks::Setback;
 use crate::codec::{Codec, decode_stored, record};
+use crate::flaws::MaintenanceFlaw;
 
 /// The time between two marks of a busy cluster.
 pub const MARK_EVERY: Duration = Duration::from_secs(1);
@@ -53,14 +54,20 @@ fn decoded<T: Codec + Default>(stored: Option<Bytes>) -> Result<T, StoreError> {
 /// Adds a mark, unless its revision has one. Times never go back: after a small step of the clock
 /// the mark gets the last one's time. After a large step, the marks from the future are dropped,
 /// and a [`Setback`] stays in their place.
-pub(crate) fn add<K: Kv>(store: &mut Store<K>, mut mark: Mark) -> Result<(), StoreError> {
+pub(crate) fn add<K: Kv>(
+    store: &mut Store<K>,
+    mut mark: Mark,
+    flaw: Option<MaintenanceFlaw>,
+) -> Result<(), StoreError> {
     let mut pages = Pages::open(store)?;
     if pages.last_mark().is_some_and(|last| last.revision >= mark.revision) {
         return Ok(());
     }
 
     pages.drop_future_marks(store, mark)?;
-    if let Some(last) = pages.last_mark() {
+    if let Some(last) = pages.last_mark()
+        && flaw != Some(MaintenanceFlaw::MarkKeepsEarlierTime)
+    {
         mark.millis = mark.millis.max(last.millis);
     }
     if pages.last_page.len().is_multiple_of(PAGE_MARKS) {
@@ -224,7 +231,7 @@ mod tests {
     fn store_of(times: impl IntoIterator<Item = u64>) -> Store<MemoryKv> {
         let mut store = Store::open(MemoryKv::new()).unwrap();
         for (millis, revision) in times.into_iter().zip(2..) {
-            add(&mut store, Mark { millis, revision }).unwrap();
+            add(&mut store, Mark { millis, revision }, None).unwrap();
         }
         store.flush().unwrap();
         store
@@ -310,7 +317,7 @@ mod tests {
         assert_eq!(all(&store).len(), PAGES_MAX as usize * PAGE_MARKS);
         store.bump_revision(count + 5).unwrap();
         let mark = Mark { millis: count, revision: store.revision() };
-        add(&mut store, mark).unwrap();
+        add(&mut store, mark, None).unwrap();
         store.flush().unwrap();
         assert_eq!(store.view().metas(META_TIMES).unwrap().len() as u64, PAGES_MIN + 1);
     }

@@ -104,7 +104,7 @@ impl<'f, K: Kv> Repetition<'f, K> {
 
         let store = &mut self.founding.store;
         for mark in frame.marks.iter().filter(|mark| mark.revision <= until) {
-            times::add(store, *mark)?;
+            times::add(store, *mark, None)?;
         }
         store.flush()
     }

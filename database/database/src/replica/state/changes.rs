@@ -83,7 +83,7 @@ impl<K: Kv> State<K> {
             }
             Change::Shards(_, change) => return self.change_shards(index, change, batch),
             Change::LeaseCheckpoint(leases) => self.checkpoint_leases(leases, &mut batch.applied),
-            Change::Time(Some(mark)) => expect_engine(times::add(store, mark)),
+            Change::Time(Some(mark)) => expect_engine(times::add(store, mark, self.config.maintenance_flaw)),
             Change::Time(None) => expect_engine(times::clear(store)),
             Change::Backup(change) => {
                 // The change may release retained history, which then has to be swept.

@@ -1,13 +1,13 @@
 //! The known bugs of a member's maintenance, with the worlds of their hunts.
 
 use synod_database::maintenance::MaintenanceFlaw;
-use synod_sim::{Delay, Plan};
+use synod_sim::{Delay, FaultKind, Plan};
 
 use super::Planted;
-use super::focus::{ms, quiet, replicated};
+use super::focus::{ms, quiet, repeat_fault, replicated};
 use crate::mechanism::database::maintenance::{compares, keepers, room};
 use crate::mechanism::database::properties::{
-    FULL_LEADER, HELD_HISTORY, HOLD_ENDS, NO_GROWTH, NO_SPACE, ROOM_RETURNS, SOUND_REPLICAS,
+    FULL_LEADER, HELD_HISTORY, HOLD_ENDS, MARKS, NO_GROWTH, NO_SPACE, ROOM_RETURNS, SOUND_REPLICAS,
 };
 
 /// The parts that most of these bugs share: a world with quotas, whose clients mostly put.
@@ -94,6 +94,21 @@ pub const BUGS: &[(MaintenanceFlaw, Planted)] = &[
                 setting.load.think = ms(40);
                 setting.load.mix.compact = 10;
             },
+            ..USUAL
+        },
+    ),
+    (
+        MaintenanceFlaw::MarkKeepsEarlierTime,
+        Planted {
+            name: "marks-go-back",
+            sentence: "A new leader whose clock is behind gives a later revision an earlier time.",
+            breaks: &[MARKS],
+            plan: |plan| {
+                world_that(keepers::has_backup, plan);
+                plan.safety = ms(15_000);
+                repeat_fault(plan, ms(3_000), ms(1_500), FaultKind::Pause);
+            },
+            setting: |setting| setting.load.think = ms(40),
             ..USUAL
         },
     ),
