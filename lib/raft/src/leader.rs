@@ -9,8 +9,9 @@
 //! sends none at all (`quiescence.rs`).
 //!
 //! With a failure detector (`Raft::adaptive`), the leader also notes when its heartbeat timer is
-//! due (`arm_with_due_time`). If that timer is `overdue`, this node itself has stood still, so
-//! check-quorum does not count the silence of the followers against them.
+//! due (`arm_with_due_time`). If that timer is `overdue` by more than half of `election_least`,
+//! this node itself has stood still, so check-quorum does not count the silence of the followers
+//! against them.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;

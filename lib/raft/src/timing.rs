@@ -199,7 +199,8 @@ impl Raft {
         let limit = self.silence_max(adaptive);
         // A large message fills its link, and the link then drops heartbeats. So the limit is
         // extended by `busy`, the part of the silence until the last part of such a message
-        // arrived. With a limit of 300 ms, a part that arrives after 200 ms allows 500 ms.
+        // arrived. With a limit of 300 ms, a part that arrives after 200 ms allows 500 ms, or
+        // `election_least` if that is less.
         let silence = cx.now.since(self.contact.silent_since);
         let busy = cx.credit.since_last_part(leader).map(|age| silence.saturating_sub(age));
         let allowed = (limit + busy.unwrap_or_default()).min(self.config.election_least);

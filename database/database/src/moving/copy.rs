@@ -257,8 +257,8 @@ impl<H: Host> Leader<'_, H> {
         self.import(snapshot).await
     }
 
-    /// Empties this cluster's store, and gives it the users and the leases of a snapshot. `state`
-    /// is the move's state before that.
+    /// Empties this cluster's store, and gives it the users of a snapshot. A standby gets its
+    /// leases too. `state` is the move's state before that.
     async fn begin_copy<S>(
         &mut self,
         state: &MoveState,

@@ -10,9 +10,10 @@
 //!
 //! A member is *in touch* if its link is up, and any message of it has arrived within the
 //! configured `silence`. It is *behind* if it says that it is busy, or if its report lacks entries
-//! that this member had applied more than `lag_max` before. A *trail*, the entries that a member
-//! had applied at recent times, shows that, and how fast a member advances. Members also send a
-//! report of their *load*, which has their zone and the peers that they hear.
+//! that this member had applied more than `lag_max` and one interval of reports before. A *trail*,
+//! the entries that a member had applied at recent times, shows that, and how fast a member
+//! advances. Members also send a report of their *load*, which has their zone and the peers that
+//! they hear.
 //!
 //! The node sees no reports. It gets a summary, the [`ShardStatus`], whenever that changes.
 

@@ -2,7 +2,8 @@
 //!
 //! A replica gets what it lacks by a *call*: a `Request` to another replica, and its `Response`.
 //! Long answers, such as the keys of a span, are fetched one *page* at a time. Replicas also send
-//! *reports*, which get no answer. These name a shard by its *rank*, its place in the shard map.
+//! *reports*, which get no answer. A `LoadReport` names a shard by its *rank*, its place in the
+//! shard map.
 //!
 //! A program below [`Level::PLANNER`](crate::Level::PLANNER) ignores a frame from the first message
 //! on that it does not know. So [`ShardMessage::Load`] and [`ShardMessage::Busy`] travel alone, and

@@ -5,8 +5,8 @@
 //!
 //! The *presumption* is the outcome that a coordinator answers if it does not know a transaction.
 //! That outcome needs no acknowledgements; if nothing is presumed, both outcomes need them. If
-//! commit is presumed, the coordinator forces a *collecting* record before its first message, or a
-//! crash before the decision would look like a commit.
+//! commit is presumed and some participant changes something, the coordinator forces a *collecting*
+//! record before its first message, or a crash before the decision would look like a commit.
 //!
 //! Each participant costs two messages, prepare and vote. Only one that has voted Yes gets the
 //! decision as a third.
