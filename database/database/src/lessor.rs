@@ -299,7 +299,9 @@ impl Lessor {
         for id in ids {
             let Some(LeaseTime { remaining, .. }) = self.time(id, now) else { continue };
             self.schedule_checkpoint(id, remaining, now);
-            // Its renewal is on the way to the log, and no checkpoint may follow it.
+            // No checkpoint may follow a renewal that is on its way to the log. Applying that
+            // renewal removes the lease from `proposed`, so the checkpoint would be forgotten. The
+            // next renewal would then not be recorded, and the checkpoint could cut it short.
             if self.proposed.get(&id) != Some(&Proposed::Renewal) {
                 due.push((id, remaining));
             }

@@ -14,8 +14,10 @@ const COPIES_STOP_AT_PERCENT: u64 = 95;
 const COMPACTION_KEY: &[u8] = b"compact_rev_key";
 /// The longest value of that key, which is a revision in decimal digits.
 const COMPACTION_VALUE_BYTES_MAX: usize = 20;
-/// Writes of that key may fill the store up to this share of the quota. A store can reach twice
-/// its quota while it takes new data in the place of history that turns out to be small.
+/// Writes of that key may fill the store up to this share of the quota. The share is above 200%
+/// because a store can reach twice its quota. While compacted history is being removed, new data is
+/// assumed to take its place and does not count, up to the store's size at the compaction. If that
+/// history turns out to be small, the store ends up with both the old data and the new.
 const COMPACTION_KEY_PERCENT_MAX: u64 = 250;
 /// A disk counts as full when fewer bytes than this are free. The rest is for the changes that are
 /// in memory or on their way by then, and for the deletions that make room.

@@ -6,6 +6,10 @@
 //! built from its intact records. If the member needs some of the missing records, it starts as a
 //! recovering member, and gets them from the others. The only voter has nobody to get them from,
 //! so it refuses to start unless it is forced.
+//!
+//! The verdict `Sound` keeps the log. `Whole` and `Lost` both replace it: with `Whole` the member
+//! needs none of the missing records, and with `Lost` it may. The *corrected* log is a further
+//! reading, which also has the records that become valid when one bit is flipped back.
 
 use std::io;
 use std::path::PathBuf;
@@ -151,7 +155,8 @@ impl Checked {
             LogVerdict::Whole(fuller) | LogVerdict::Lost(fuller) => new_log.take_votes_of(&fuller),
             _ => {}
         }
-        // A member that was not sound before has lost more than these records.
+        // With a remnant, a member ends its recovery once it has these records back. A member that
+        // was not sound before has lost more than them, so it gets none.
         let has_lost_more = self.lives.guard.condition != Condition::Sound;
         self.remnant = if has_lost_more { None } else { evidence.remnant(&corrected) };
 

@@ -252,6 +252,8 @@ impl StartError {
             StartError::IdentityDamaged { .. }
             | StartError::StoreLost { .. }
             | StartError::Engine { source: KvError::Damaged { .. }, .. } => true,
+            // A start deals with wrong bytes in the log by itself (`check.rs`), but does not give
+            // the log up for a read error. So only that error counts, which `may_pass` tests for.
             StartError::Log(_) => self.may_pass(),
             _ => false,
         }

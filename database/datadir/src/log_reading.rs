@@ -2,6 +2,9 @@
 //!
 //! The log is first read as a whole, with the checks of an opening. If that meets damage, it is
 //! read again for its *remains*: the records that are still sound, perhaps with gaps between them.
+//!
+//! Each record has one write. Records are numbered from 1, so the number of the next record, less
+//! one, is that of the last record, or 0 if there has been none.
 
 use std::fs;
 use std::io;
@@ -93,8 +96,9 @@ impl ReadLog {
         }
         let Some(directory) = &self.directory else { return Ok(()) };
         let remains = Remains::read(&**directory)?;
-        // A read error outranks other damage. Wrong bytes stay wrong, but the member must wait for
-        // an error to pass.
+        // Only one damage is reported, and a read error outranks any other. Wrong bytes stay wrong,
+        // but a read error may pass. The caller has to learn of it, so that it waits and reads
+        // again instead of giving those records up.
         self.damage = remains.read_error().or(self.damage.take());
         self.found = sound_writes(remains)?;
         self.checked = None;

@@ -70,7 +70,9 @@ pub(crate) fn complete(
     let directory_id = identity::create(fresh, config)?;
     LivesRecord { is_restored: true, ..LivesRecord::new(directory_id) }.write(fresh)?;
     placeholder::create(fresh)?;
-    // A forgotten `--force-new-cluster` must not throw out the other members of the new cluster.
+    // An operator may have left `--force-new-cluster` in the configuration, which would throw out
+    // the other members of the new cluster. The mark makes the flag do nothing until the member has
+    // started once without it.
     Ok(force_mark::mark(fresh)?)
 }
 

@@ -145,8 +145,9 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
             "it holds only some shards: run `synod snapshot save` against the other members",
         );
     }
-    // The note of an orderly stop counts only if the log has not grown since. A damaged end does
-    // not show that it has.
+    // An orderly stop notes the number of records in the log. That note counts only if the log has
+    // not grown since. If the end of the log is damaged, its length is unknown, and the note
+    // counts.
     let stopped_at = lives.stopped_at.filter(|noted| log.found.records.is_none_or(|found| found <= *noted));
     crate::outcomes::recall(&mut replica, &member, &writes, stopped_at);
     let through = match end {
@@ -246,8 +247,9 @@ impl SoundParts {
         if parts.knows_position || !parts.has_lost_one_flush {
             return Ok(parts);
         }
-        // The broken table was the newest one, so the log may still have all its changes. The
-        // second attempt leaves the whole table out, which gives an older state of the store.
+        // The store has data that is newer than its recorded position. So the broken table is taken
+        // for the newest one, and the log may still have all its changes. The second attempt leaves
+        // the whole table out, which gives an older state of the store.
         match SoundParts::open(path, &scratch.join("older"), BrokenTables::LeaveOut, log, founders, lives) {
             Ok(older) if older.has_whole_log && older.has_lost_one_flush => Ok(older),
             _ => Ok(parts),
@@ -277,8 +279,11 @@ impl SoundParts {
             return Err(unusable(damage));
         }
         store.repair_alone()?;
+        // A table that is left out whole is not reported as a loss. `open_best` uses such a store
+        // only if the log can bring back the table's changes.
         let lost = if keeps_blocks { &lost[..] } else { &[] };
-        let (has_fitted, left_out) =
+        // `reconcile` raises the store's revision to that of its newest key, if it is lower.
+        let (revision_fitted_keys, left_out) =
             if tables.is_empty() { (true, Vec::new()) } else { store.reconcile(lost)? };
 
         let mut evidence = LogEvidence::of_store(|name| store.meta(name), founders.clone())?;
@@ -287,7 +292,8 @@ impl SoundParts {
         evidence.stopped_at = lives.stopped_at;
         // The recorded position cannot be trusted if some key is newer than the store's revision,
         // or the store has applied a later entry.
-        let knows_position = has_fitted && evidence.applied.index.0 >= store.applied_index();
+        let knows_position = revision_fitted_keys && evidence.applied.index.0 >= store.applied_index();
+        // A log that is not sound is read again with its flipped bits corrected, and judged anew.
         if evidence.judge(&log.found) != LogVerdict::Sound {
             log.found = log.corrected()?;
         }

@@ -2,7 +2,8 @@
 //!
 //! The next segment of the log, each flush and each start create files, and another program may
 //! have taken all inodes. Such a program would also take those that the member frees. So a member
-//! frees a few at a time. While it runs it keeps half of them, which is enough for three starts.
+//! frees a few at a time, at most 16. While it runs it keeps at least half of its 96, which is
+//! enough for three starts.
 
 use std::fs;
 use std::path::PathBuf;
@@ -68,12 +69,15 @@ fn wanted(disk: DiskSpace) -> u64 {
 
 /// The number of inodes that a member should hold, if it holds `held` now.
 fn target(held: u64, disk: DiskSpace, need: Need) -> u64 {
-    // If enough inodes are free, those beyond the working ones are taken, up to the wanted number.
+    // Half of the working inodes are enough to release none. Only free inodes beyond all working
+    // ones are taken, up to the wanted number. So none are taken or released while 8 to 16 are
+    // free, unless the member holds more than it wants.
     if disk.free_inodes >= WORKING_INODES / 2 {
         let surplus = disk.free_inodes.saturating_sub(WORKING_INODES);
         return wanted(disk).min(held.saturating_add(surplus));
     }
-    // Otherwise inodes are released until the working ones are free, but this many stay.
+    // Otherwise inodes are released until the working ones are free, but this many stay. The
+    // worse the need, the fewer stay, so that a lesser need leaves some for a worse one.
     let kept = match need {
         Need::Soon => wanted(disk) / 3 * 2,
         Need::Stuck => wanted(disk) / 2,

@@ -294,6 +294,11 @@ impl Guard {
         // The next two are false unless a flaw is switched on.
         let trusts_own = if *is_new { flaws.empty_disk_votes } else { flaws.foreign_disk_votes };
         let trusts_theirs = flaws.foreign_disk_votes || (flaws.empty_disk_votes && sighting.earlier == 0);
+        // A `Fit` says how a node relates to a sighting of its id:
+        // - `Continues`: it has all that was seen, or has a higher generation.
+        // - `Old`: it has the disk that was seen, but not all that was seen on it.
+        // - `Replaced`: the disk that was seen has a higher generation than its own.
+        // - `Other`: it has another disk of the same generation.
         // Without a sighting, any disk fits.
         let own_fit = receiver.map_or(Fit::Continues, |seen| own.fit(&seen, flaws, trusts_own));
         let peer_fit = seen.map_or(Fit::Continues, |seen| sender.fit(seen, flaws, trusts_theirs));

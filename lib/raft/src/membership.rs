@@ -147,6 +147,7 @@ impl Raft {
                 fx.work(Job::Release { peer });
             }
         }
+        // For a leader without followers, this call disarms the timers for heartbeats and quorum.
         if is_alone {
             self.arm_leader_timers(fx);
         }

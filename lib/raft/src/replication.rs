@@ -407,8 +407,9 @@ impl Raft {
 
     /// Handles a follower's acknowledgement that its log matches, durably, up to `matched`.
     pub(super) fn on_appended(&mut self, cx: &Context<'_>, from: NodeId, matched: Index, fx: &mut Fx) {
-        // A former leader of this term that crashed may have lost entries that a follower still
-        // acknowledges. Only for the current leader is this invalid.
+        // No follower can have more entries from a leader than that leader has. A node that led in
+        // this term and then crashed is different: it may have lost entries that it had sent and
+        // not yet synced, and a follower may still acknowledge those.
         if self.is_leader() && matched > self.log.last().index {
             fx.note("raft.nonsense", 1);
             return;
@@ -462,13 +463,16 @@ impl Raft {
         }
         let is_probing = matches!(progress.mode, Mode::Probe { .. });
         // A rejection is outdated if an earlier answer has already moved the follower's progress
-        // on.
+        // on. While probing, `refused` knows only the rejection of the probe itself, and not that
+        // of the append after it.
         let is_current = progress.refused(previous) || (lacks_probe && is_probing);
         if !is_current {
             return;
         }
         fx.note("raft.rejected", 1);
         let matched = progress.matched;
+        // `probe` goes back to the entry after `matched`. The logs may match further than that, so
+        // the search goes on after the highest index at which they still can.
         progress.probe();
         progress.next = match_max.max(matched).next();
         self.send_appends(cx, from, fx);

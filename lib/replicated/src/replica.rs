@@ -262,6 +262,7 @@ impl<S: StateMachine, A: Archive> Worker<Member<S>> for Replica<S, A> {
             Job::Apply(entries, mark) => out.done(self.apply(entries, mark)),
             Job::Save(point) => {
                 out.done(Done::Saved(self.save(point).map_err(|error| error.to_string())));
+                // A successful save has published its draft. This removes that of a failed one.
                 self.archive.discard(OWN);
             }
             Job::Raft(job) => self.serve_raft(job, out),

@@ -466,7 +466,9 @@ impl Dialer {
                 let new = count.saturating_sub(before);
                 self.written.fetch_sub(new, Relaxed);
                 self.queue(|queue| queue.remove(new));
-                // The peer admits this life, so datagrams may be used again.
+                // This entry is removed when the peer's guard drops a datagram, and messages then
+                // go by stream (`links.rs`). An acknowledgement shows that the guard admits this
+                // life, so the entry is put back, and datagrams may be used again.
                 self.links.state().reads_envelopes.insert(self.peer, self.is_enveloped);
             }
         };

@@ -83,6 +83,8 @@ fn revisions_to_list(
         check_order(from, to)?;
     }
 
+    // A period may end just before `oldest`, at the revision from which the line starts. It then
+    // has no changes.
     let is_too_early = first < oldest || last < oldest - 1;
     let is_too_late = from.is_some_and(|from| from > newest) || last > newest;
     if is_too_early || is_too_late {
@@ -162,8 +164,9 @@ impl Reader<'_> {
         for piece in earlier {
             let Some(Ok(frames)) = self.archive.read(&[piece]).next() else { return };
             for frame in frames.iter().rev() {
-                // The writer had caught up here, so the marks up to this frame are for earlier
-                // changes.
+                // A frame has the changes up to `until`, and its member was at `revision`. If these
+                // are equal, the writer had caught up, so the marks up to this frame are for
+                // earlier changes.
                 if frame.until == frame.revision {
                     return;
                 }

@@ -63,13 +63,15 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         Some(target) => Chosen::Backup(Box::new(plan(target, arguments, &member)?)),
         None => Chosen::Standby(Client::with_endpoints(&context.client_options()?, &arguments.from_standby)?),
     };
+    // Without a copy, this asks whether the member takes keys from outside at all.
     member.check(None)?;
 
     let mut repaired = Repaired::default();
     let mut damage = member.find_damage()?;
     if !damage.lost.is_empty() {
         repaired = copy.repair(&member, &arguments.directory)?;
-        // The problems are those of the last scrub, and the lost keys those that are left.
+        // The repair scrubs again if it has restored keys, and the problems of that scrub replace
+        // the earlier ones. The member is asked once more for the keys that are still lost.
         let other_problems = repaired.other_problems.take().unwrap_or(damage.other_problems);
         damage = Damage { other_problems, ..member.damage()? };
     }
@@ -91,7 +93,9 @@ impl Chosen {
         match self {
             Chosen::Backup(mut restore) => {
                 let copy = copy_of(&restore);
-                // The advice is only for the failures of the backup, not for those of the member.
+                // `rehearse` restores the backup into a temporary store. The advice is only for the
+                // failures of the backup, so those of the member are wrapped in `Ok` to get past
+                // it.
                 let rehearsed = restore.rehearse(directory, |store| Ok(member.repair(copy, &store.view())));
                 rehearsed.map_err(with_advice)?
             }
@@ -107,9 +111,11 @@ impl Chosen {
 fn plan(target: &Path, arguments: &Arguments, member: &Member) -> Result<Restore, Failure> {
     let Arguments { selection, to, .. } = arguments;
     let mut restore = Restore::plan(target, selection, *to)?;
+    // The plans for earlier revisions must stay on the line that the first plan has chosen.
     let selection = Selection { line: Some(restore.line()), ..selection.clone() };
     let plan_at = |revision| Restore::plan(target, &selection, Some(Moment::Revision(revision)));
-    // The member accepts the backup only as far as its own record vouches for it.
+    // The member keeps a record of the backup's progress, and returns the revision up to which that
+    // proves a common history. It accepts no keys from a later revision.
     let shared = member.check(Some(copy_of(&restore)))?;
     if shared < restore.revision() {
         restore = plan_at(shared)?;
@@ -118,7 +124,8 @@ fn plan(target: &Path, arguments: &Arguments, member: &Member) -> Result<Restore
         return Ok(restore);
     }
 
-    // The snapshot lacks keys, so go back to the last revision that a complete one leads to.
+    // The planned restore begins with a snapshot from which a damaged member has left keys out. So
+    // go back to the last revision that a complete snapshot leads to.
     let Some(complete) = restore.last_complete_revision() else {
         return Err(Failure::refused(
             "that backup has no usable snapshot with all keys; `synod backup list` shows what it has",

@@ -40,8 +40,11 @@ impl Goal {
         }
     }
 
-    /// The best snapshot to begin with, or why the line lacks the goal. That is the newest complete
-    /// one before the goal if its pieces lead there, and otherwise the newest one before the goal.
+    /// The best snapshot to begin with, or why the line lacks the goal.
+    ///
+    /// There are two candidates before the goal: the newest complete snapshot, and the newest of
+    /// all. The first whose pieces lead to the goal is taken. The complete one is tried first,
+    /// unless a piece between the two is known to be damaged.
     pub fn snapshot<'l>(&self, line: &'l Line) -> Result<&'l File, String> {
         let newest = line
             .snapshots
@@ -49,7 +52,7 @@ impl Goal {
             .rfind(|file| self.is_at_or_after(file))
             .ok_or_else(|| begins_later(line))?;
         let complete = line.last_complete(|file| self.is_at_or_after(file)).map(|rank| &line.snapshots[rank]);
-        // The newest one comes first if the way from the complete one has a damaged piece.
+        // The note `Broken` at a snapshot says that a piece between it and the next one is damaged.
         let has_broken_piece = complete.is_some_and(|complete| {
             let mut passed = line.snapshots.iter().filter(|file| (complete.to..newest.to).contains(&file.to));
             passed.any(|file| line.has_note(file, Note::Broken))

@@ -94,9 +94,12 @@ impl Cursor<'_, '_> {
     /// Adds pieces up to the goal, and lists the target again whenever they end too early.
     fn run(&mut self, archive: &Archive, mut line: Line) -> Result<(), Failure> {
         let until = self.course.goal.revision;
+        // The pieces of the first listing reach this position. If a later listing does not, some
+        // have vanished.
         let end = line.chain(self.position, NO_TIME).end;
         let mut progress = ProgressLine::new();
-        let mut listings = 0;
+        // The listings that this loop makes are numbered from 1, and anew after each advance.
+        let mut next_listing = 0;
         loop {
             let start = self.position;
             let chain = line.chain(start, NO_TIME);
@@ -112,13 +115,14 @@ impl Cursor<'_, '_> {
             }
 
             let has_advanced = self.position != start;
-            listings = if has_advanced { 1 } else { listings + 1 };
-            if listings > LISTINGS_MAX {
+            next_listing = if has_advanced { 1 } else { next_listing + 1 };
+            if next_listing > LISTINGS_MAX {
                 let gap = chain.gap().unwrap_or_else(|| "its last pieces have vanished".to_owned());
                 let revision = self.position.revision;
                 return Err(Failure::refused(format!("{gap}. Revision {revision} can be restored")));
             }
             let lines = archive.lines()?;
+            // A line that has vanished counts as one without pieces.
             line = lines.into_iter().find(|listed| listed.id == line.id).unwrap_or_default();
         }
     }

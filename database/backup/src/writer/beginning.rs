@@ -232,11 +232,14 @@ async fn announce(
         return adopt_settings(job, line, wanted).await;
     }
 
-    // The former record leads to the former settings, so it stays until these are stored.
+    // A writer inherits its settings from the line that the cluster's record names, and `register`
+    // may replace that record. So the new line gets its settings first. Otherwise a failure in
+    // between would leave the next start without any to inherit.
     let settings = adopt_settings(job, line, wanted).await?;
     claim_number(job, line).await?;
     register(job, record).await?;
-    // Under another host's name, the record of the former line would stay and age.
+    // `register` has replaced the former line's record only if that has the same `place`, which
+    // includes the host's name. A record from another host would stay and age.
     if let Some(former) = origin.known_line {
         cluster::records(job.client, Some(RecordChange::Forget(former.id))).await?;
     }
@@ -268,13 +271,16 @@ async fn adopt_settings(job: Job<'_>, line: &Line, mut settings: Settings) -> Re
     let former = line.settings().unwrap_or_default();
     let has_other_keys = !line.is_empty() && !line.is_sealed_with(settings.keys);
     if has_other_keys {
-        // The new record has raised the index above that of every file with the former keys.
+        // The line has files, so `announce` has registered the writer before this call. That took
+        // an entry of the log, so the present index is above that of every file with the former
+        // keys.
         settings.keys_since = cluster::frame(job.client, &cluster::PRESENT).await?.index;
     }
     if settings != former {
         settings.serial += 1;
     }
-    // Other settings can wait for the check of the target, since a full one must be pruned first.
+    // Any other change is stored later, by the writer's check of the target. A write here would
+    // fail if the target is full, and the writer would never get to prune it.
     if has_other_keys || line.is_empty() {
         job.target.put(&line.settings_path(settings), Vec::new()).await?;
     }

@@ -100,7 +100,9 @@ impl Writer<'_> {
         // Without a base, `upkeep` takes a new snapshot.
         self.base.set(None);
 
-        // A snapshot of 0.1.4 has no stored size, so only this writer knows of the change.
+        // A snapshot whose size has changed is damaged. Others see that from the size that is noted
+        // in the target, but version 0.1.4 noted none. Only this writer may know of the change, so
+        // it leaves a note of the damage.
         let has_changed_size =
             own.and_then(|line| listed_snapshot(line, base)).is_some_and(|file| file.bytes != base.bytes);
         if has_changed_size {

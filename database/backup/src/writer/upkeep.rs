@@ -2,9 +2,11 @@
 //!
 //! The newest snapshot is the `Base`, and the pieces lead on from it. A new snapshot is due at the
 //! base's `due_at`, when the later pieces have become large, or when no pieces connect to a base.
-//! A hash of the keys is saved after each snapshot, and then once per `--hash-every`. No file may
-//! have a revision before the cluster's record of the backup has it, and `wait_until_recorded`
-//! waits for that.
+//! A hash of the keys is saved after each snapshot, and then once per `--hash-every`.
+//!
+//! The cluster keeps a *record* of the last revision that the writer has fetched. A record that is
+//! behind the files means that the cluster has lost history. So a snapshot or a hash is stored only
+//! once the record has reached its revision, and `wait_until_recorded` waits for that.
 
 use std::time::Duration;
 
@@ -66,7 +68,8 @@ impl Writer<'_> {
             sleep(self.job.arguments.every.min(RETRY_AFTER)).await;
             let began = Instant::now();
             // A snapshot waits for the first piece, so that the pieces lead on from it. It also
-            // waits while the brake spaces out the replacements of lost snapshots.
+            // waits during a pause of the *brake*, which keeps a target that loses snapshots again
+            // and again from getting a new one each time.
             if self.gapless_from.get().is_none() || self.brake.borrow().holds(began) {
                 continue;
             }
@@ -144,6 +147,7 @@ impl Writer<'_> {
             }
         };
 
+        // The target's listing may lag, so the checks for a lost snapshot allow it some time.
         self.base.set(Some(Base { listed_by: Instant::now() + self.check_every() / 2, ..base }));
         self.bytes_since_base.update(|sum| sum - earlier_bytes);
         tracing::info!(

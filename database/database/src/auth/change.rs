@@ -120,8 +120,10 @@ impl AuthState {
             return Err(AuthError::TooLarge);
         }
 
-        // An arm that returns early leaves the revision as it is. `allow` recomputes the rights of
-        // a user, and `allow_again` those of all users with a role.
+        // The revision rises by one after the `match`, unless an arm returns early. So within it,
+        // `revision + 1` is the revision of this change, and every earlier login is older than
+        // that. `allow` recomputes the rights of a user, and `allow_again` those of all users with
+        // a role.
         match change {
             UserChange::Login { .. } => unreachable!("a login has returned above"),
             UserChange::Enable => return self.enable().map(|()| None),
@@ -206,13 +208,15 @@ impl AuthState {
     /// make from an empty state. Logins stay valid unless their password has changed.
     pub(crate) fn adopt(&mut self, revision: u64, changes: Vec<UserChange>) -> Result<(), AuthError> {
         let mut new = AuthState::made_by(1, changes)?;
+        // The revision must rise here even if the source's is lower, or no login could be ended.
         let revision = revision.min(IMPORTED_REVISION_MAX).max(self.version.revision + 1);
         for (name, user) in &mut new.users {
             let old = self.users.get(name).filter(|old| old.password == user.password);
             user.password_since = old.map_or(revision, |old| old.password_since);
         }
 
-        // The revision rises only if anything else differs.
+        // The revision rises only if anything else differs. So `new` has the present revision for
+        // the comparison below, and gets the higher one only after that.
         new.version.revision = self.version.revision;
         // If the source has disabled authentication, all logins end.
         new.logins_since =

@@ -110,7 +110,8 @@ impl Frame {
         })
     }
 
-    /// Adds a page, in both its forms.
+    /// Adds a page, and the leases that its changes name, as far as the view has them. `bytes` is
+    /// the encoded form of `page`.
     ///
     /// # Errors
     /// When the store cannot be read.

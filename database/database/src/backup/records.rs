@@ -166,6 +166,7 @@ fn note_progress(records: &mut [Record], new: Record, least: Revision) {
 pub(crate) fn hold_history<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
     let records = decoded(store.meta(META_BACKUPS)?)?;
     let saved = records.iter().filter(|it| it.holds_history).map(|it| it.saved).min();
+    // A hold names the first revision to keep, which is the first one that some backup lacks.
     store.hold_sweep("backups", saved.map(|saved| saved.saturating_add(1)));
     Ok(())
 }

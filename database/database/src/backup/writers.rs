@@ -1,8 +1,14 @@
 //! What the writers of backups say about themselves.
 //!
 //! A writer sends its state now and then, so the members also notice its end while the cluster is
-//! idle. The state travels as a report of progress that fits no record. For earlier versions such
-//! an entry has no effect, so it needs no format level, and leaves the way back to them open.
+//! idle.
+//!
+//! The state has no kind of entry of its own. The cluster keeps a *record* of each backup's
+//! progress (`records.rs`), which the writer updates by *reports*. A report names a revision, and
+//! counts only if the record has fetched that one already. The state travels as a report that names
+//! a revision which no record can have, with its text in the report's field `target`. Earlier
+//! versions find no record that fits, and ignore the entry. So it needs no format level, and a
+//! cluster can still go back to them.
 
 use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};

@@ -187,6 +187,8 @@ impl Detector {
 
     /// Whether a peer is much better off than this node, which is stalled.
     fn is_sound(&self, id: NodeId, now: Mono, raft: &Raft) -> bool {
+        // `sync` is the time that this node's syncs take, and `stall` the time from which a sync
+        // counts as a stall. An unfit node may have a fast disk, so the longer of the two is used.
         let sync_max = self.own.sync(now).max(self.own.stall()) / SOUND_FACTOR;
         // A long entry stalls all members, whose drivers notice that at different times. So unless
         // this node's own disk is stalled, its fault must have lasted before any peer counts as
@@ -198,7 +200,9 @@ impl Detector {
         }
         match self.fresh_report(id, now) {
             Some(report) => !report.is_stalled && report.sync < sync_max,
-            // An older program sends no reports. Its acknowledgements show that its disk works.
+            // An older program sends no reports. Its acknowledgements show that its disk works, and
+            // is the faster one if they cover entries that are not yet durable here. An unfit node
+            // does not ask for a faster disk.
             None => raft.progress().and_then(|peers| peers.get(&id)).is_some_and(|progress| {
                 let is_older = self.peers.get(&id).is_some_and(|peer| !peer.is_readable);
                 is_older && !progress.down && (self.own.is_unfit || progress.matched > raft.durable_index())

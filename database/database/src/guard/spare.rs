@@ -67,8 +67,9 @@ pub fn check_spare(peers: &BTreeMap<NodeId, PeerData>) -> Result<(), StillNeeded
     }
 
     let is_divided = sound().any(|peer| peer.survivor.is_some());
-    // A damaged peer does not count. To wait for its repair would be wrong, since that may need
-    // an answer from this member.
+    // The keys of a damaged peer do not count. But if the other peers have all keys, this member
+    // does not wait for that peer's repair: the repair may need an answer from this member, and the
+    // two would wait for each other.
     let mut missing = SpanSet::all();
     for peer in sound().filter(|peer| !peer.has_damage) {
         match &peer.survivor {

@@ -338,12 +338,16 @@ impl Maintenance {
         let was_lowered = !has_no_space && self.had_no_space;
         self.had_no_space = has_no_space;
         if was_raised && self.has_seen_old_alarms {
-            // Room may have been made while this member's own alarm was on its way. So the present
+            // If this member has asked for the alarm, it has set `full` at that time. That figure
+            // stays, because room may have been made while the alarm was on its way. So the present
             // usage counts only for an alarm that an operator has raised.
             self.full = self.full.or(Some(usage));
         } else if was_lowered && !self.is_raising() {
+            // While a `Raise` is under way, `full` stays for the alarm that it may bring back.
             self.full = None;
         }
+        // An old alarm may appear while the member catches up, and for as long as a change that it
+        // proposed before its start can still take effect.
         self.has_seen_old_alarms = self.has_ever_caught_up && !facts.admits_old_changes;
 
         if let Some(full) = &mut self.full

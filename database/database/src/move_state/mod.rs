@@ -183,8 +183,9 @@ impl Proofs {
         self.rounds.missed = 0;
     }
 
-    /// The noted witness, unless it has stopped keeping up with the copy. An old copy of the
-    /// primary's disks could then show it too.
+    /// The noted witness, unless it has stopped keeping up with the copy. If the note is at 100 and
+    /// the copy at 500, a primary that was put back to its disks of revision 200 still has the
+    /// witness. So the witness would no longer prove that the primary has all that the copy has.
     pub(crate) fn recent_witness(&self) -> Option<Revision> {
         if self.rounds.missed < MISSED_ROUNDS_MAX { self.witnessed } else { None }
     }
@@ -401,7 +402,9 @@ impl MoveState {
             state.grants = decode_stored(meta(META_GRANTS)?, "grants of the move")?.unwrap_or_default();
         }
         if state.is_standby && state.proofs.rounds.last != state.complete {
-            // 0.1.4 has applied an unknown number of rounds, and no note can have come meanwhile.
+            // `end_round` keeps the two equal, so 0.1.4 has applied rounds without counting them.
+            // It cannot have noted a witness meanwhile, because it lacks that step. The number of
+            // missed rounds is unknown, so it is taken to be the highest.
             state.proofs.rounds = Rounds { missed: MISSED_ROUNDS_MAX, last: state.complete };
         }
         Ok(state)
@@ -473,7 +476,8 @@ impl MoveState {
         self.is_whole() || self.saved_revision().is_some()
     }
 
-    /// Whether the copy is whole, but too far behind for clients to wait for it.
+    /// Whether the copy is whole, but too far behind for clients to wait for it. The reason in
+    /// `refusal` shows that: `Step::FallBehind` enters `Copying` with one, and a new copy without.
     pub fn has_fallen_behind(&self) -> bool {
         self.phase == Phase::Copying && !self.refusal.is_empty()
     }
@@ -534,9 +538,11 @@ impl MoveState {
         let fits = match step {
             Step::Begin { .. } => matches!(phase, Idle | Copying | Stale),
             Step::Base { .. } => phase == Copying,
+            // A cluster that leads repeats the source's compaction before it compares the hashes.
             Step::Mirror { operation: Operation::Compact { .. }, .. } if phase == Leading => true,
             Step::Mirror { .. } => phase.source_leads() && phase != Stale && self.next_page.is_none(),
-            // Of two snapshots, the older one may be read last.
+            // The users come from snapshots of the source, and of two the older one may be read
+            // last. Its users must not replace the newer ones.
             Step::Users(users) if users.revision < self.users_revision && phase != Stale => false,
             Step::Leases(_) if phase == Returning => is_current,
             Step::Leases(_) | Step::Users(_) => is_current && phase.source_leads(),
@@ -585,7 +591,7 @@ impl MoveState {
             (Leading, Returning) => ordered == Some(Following),
             (Leading, Finished) => ordered == Some(Finished),
             // A switch or a return succeeds or is abandoned. `Leading` may be entered again, only
-            // to begin a new epoch.
+            // to begin a new epoch, in which the fence of a failed attempt to finish is lifted.
             (Switching | Returning, Following | Leading) | (Leading, Leading) => true,
             _ => false,
         }
@@ -593,7 +599,8 @@ impl MoveState {
 
     /// Begins to lead without the other cluster. The store had `revision` before its skip.
     pub(crate) fn lead_by_force(&mut self, revision: Revision) {
-        // The keys of a saved copy are older than the revision of their base.
+        // A saved copy has been loaded as a base, at the higher revision of the new copy that was
+        // given up. Its keys are still those of the revision at which it was saved, so that counts.
         let revision = self.saved_revision().unwrap_or(revision);
         self.next_page = None;
         self.proofs.saved = None;

@@ -8,8 +8,9 @@
 //! staleness costs at most one copy for each compaction.
 //!
 //! A copy may take longer than the source keeps its history. So a watch is opened before the
-//! snapshot, and its revisions wait on disk, in a *spool*, until the snapshot is copied. A *unit*
-//! of time is one election timeout.
+//! snapshot, and its revisions wait on disk, in a *spool*, until the snapshot is copied. After the
+//! spool, the *feed* follows the source with watches of its own (`feed.rs`). A *unit* of time is
+//! one election timeout.
 //!
 //! The methods here belong to a `Leader`, which acts for one *stage* of the move, and fails with
 //! `Outdated` once that is over (`leader.rs`). A new stage begins, for example, when a copy begins
@@ -76,8 +77,9 @@ pub(super) async fn run(host: &impl Host) {
         loop {
             let mut leader = leader();
             let began = host.now();
-            // A note shows that this is not the first attempt. The time of the first one includes
-            // the wait for the other members, so it must not be multiplied below.
+            // The rest after an attempt is as long as the attempt, or a multiple of that. The first
+            // attempt includes the wait for the other members, so its time must not be multiplied.
+            // A note on the topic shows that there was an earlier one.
             let is_repeated = host.progress().state.notes.contains_key(TOPIC);
             let result = leader.copy(&mut attempts).await;
 
@@ -92,7 +94,9 @@ pub(super) async fn run(host: &impl Host) {
             host.sleep(rest).await;
         }
     };
-    // The requests that are passed on meanwhile need the users, and no fence may stay.
+    // Two things cannot wait for the copy. A fence of an earlier switch may still block the source,
+    // and `follow_status` lifts it. And the requests that this cluster passes on to the source
+    // meanwhile need the source's users.
     let status = async {
         loop {
             host.until(|it| it.state.phase != Phase::Idle).await;
@@ -175,9 +179,10 @@ impl<H: Host> Leader<'_, H> {
         let own = self.progress()?;
         self.check_not_parted()?;
         if own.state.phase == Phase::Stale && !self.is_overtaken(own.revision).await? {
-            // The stale copy has to wait. No feed runs that would notice a restore of the source,
-            // whose next compaction would then cost the last copy. So this call and the watch below
-            // look for one.
+            // The stale copy has to wait until the source has compacted beyond it. If the source is
+            // restored meanwhile, this copy may be the last one of the lost changes, and that
+            // compaction must not lead to its replacement. No feed runs that would notice a
+            // restore, so this call and the watch below look for one.
             self.source_revision().await?;
             let is_long_ago = |at: Mono| self.host.now().since(at) > self.host.config().unit * WATCH_UNITS;
             if attempts.watched_at.is_none_or(is_long_ago) {
@@ -269,11 +274,14 @@ impl<H: Host> Leader<'_, H> {
         let SourceStatus { cluster_id, term, .. } = status;
         let compacted = snapshot.compacted;
         if state.is_standby && state.phase == Phase::Copying && state.is_whole() {
-            // Only a stale copy stands still, so that it can be saved.
+            // The standby has a whole copy, which must be saved before the snapshot replaces it.
+            // Only a stale copy is saved, because only that stands still. This step makes it stale.
             self.commit(&[Step::Overtaken { compacted }]).await?;
             // That step has begun a new stage, in which this attempt goes on.
             self.stage += 1;
         }
+        // `save_copy` was also called before the download, but it saves only a stale copy. This
+        // call covers one that has become stale since.
         self.save_copy().await?;
 
         let users = std::mem::take(&mut snapshot.users);
@@ -321,7 +329,8 @@ impl<H: Host> Leader<'_, H> {
         if !self.is_standby() {
             return Ok(false);
         }
-        // A damaged primary that has given up lost keys tells only its watches.
+        // A damaged primary may have given up lost keys, which leaves no events. The question above
+        // does not show that, but the primary ends a watch from before that point as compacted.
         let mut watch = self.source().watch(revision).await?;
         let is_ended =
             watch.next().map(|next| matches!(next, Err(MoveError::Store(StoreError::Compacted { .. }))));

@@ -120,9 +120,11 @@ impl<H: Host> Leader<'_, H> {
         // whose changes the copy already has.
         let newest = self.progress()?.revision;
         match self.follow_from(newest, WatchStart::Overlapping, patience).await {
-            // A damaged primary that has given up lost keys refuses watches up to that revision,
-            // without a compaction. The copy is from a snapshot of that very revision, so it can go
-            // on right after it.
+            // A damaged primary may have replaced or deleted lost keys in revision `newest`,
+            // without events for them. It then refuses watches up to that revision, as if it had
+            // compacted the next one, although `newest` is still readable. A copy that is compacted
+            // at `newest` is from a snapshot of that very revision. It needs none of those events,
+            // so it can go on right after it.
             Err(MoveError::Store(StoreError::Compacted { compacted, .. }))
                 if self.is_standby()
                     && compacted == newest + 1

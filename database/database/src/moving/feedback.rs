@@ -134,6 +134,8 @@ impl<H: Host> Leader<'_, H> {
         let is_proof_postponed = own.state.may_have_unfenced_primary()
             && (own.compacted..=own.revision).contains(&status.revision);
         let cluster_id = if is_proof_postponed {
+            // This step forgets that the hashes were ever equal. That was found for the former
+            // source, and would let the new one skip the check of its origin.
             self.commit(&[Step::Unequal]).await?;
             status.cluster_id
         } else {
@@ -154,8 +156,8 @@ impl<H: Host> Leader<'_, H> {
     ) -> Result<(Revision, BTreeMap<LeaseId, i64>), MoveError> {
         let source = self.source();
         if source.alarms().await?.contains(&fence(state, state.epoch)) {
-            // An order to finish has left this fence. In a new epoch that order can no longer
-            // succeed, and the fence is lifted.
+            // An order to finish has left this fence. Entering `Leading` anew raises the epoch. The
+            // order can then no longer succeed, so the fence may be lifted below.
             self.enter(state.epoch, Phase::Leading).await?;
         }
         self.lift_fences().await?;
@@ -380,6 +382,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         if found == self.revision {
             self.check_stage().await?;
             let operation = operation_of(requests_for(changes, is_large(changes).then_some(view)));
+            // The operation makes one revision, so etcd had the one before that when it arrived.
             found = source.execute(&operation).await?.revision - 1;
         }
         if found != self.revision {
@@ -462,6 +465,7 @@ impl<'l, H: Host> Feedback<'l, H> {
     /// Fails unless the stage was still the same one unit ago. It comes before each write, because
     /// a deposed leader must stop writing within one unit, on which its successor relies.
     async fn check_stage(&self) -> Result<(), MoveError> {
+        // Connecting may take long. It comes first, so that the write leaves right after the check.
         self.leader.source().connect().await?;
         recent_progress(self.leader.host).await?;
         self.leader.progress().map(drop)

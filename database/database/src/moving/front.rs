@@ -143,6 +143,7 @@ async fn delay_compaction(host: &impl Host, state: &MoveState, revision: Revisio
             await_feed(host, state, revision).await;
         }
     };
+    // The limit is a little longer than the quiet time, after which the leader begins to feed etcd.
     race(caught_up, host.sleep(host.config().quiet_time() + host.config().unit / 2)).await;
 }
 
@@ -180,8 +181,9 @@ async fn pass_on(
     permit: &impl Fn() -> Result<(), MoveError>,
 ) -> Result<Executed, MoveError> {
     host.source().connect().await?;
-    // This state is at most one unit old. After a switch, the fence stays for long enough to stop a
-    // request that relies on it.
+    // This state is at most one unit old, so a switch may have happened since. The source is then
+    // fenced, and refuses the request: the leader lifts the fence only after that unit and the time
+    // that a request may take to arrive. The end of this function handles a request that is later.
     let own = recent_progress(host).await?;
     let sent = Arc::clone(&own.state);
     if !sent.phase.source_leads() {
@@ -246,7 +248,8 @@ fn judge_late_answer(
     let view = host.view()?;
     let state = MoveState::of(&view)?;
     let is_kept = match (operation, &executed.outcome) {
-        // A shorter lease is an earlier one with the same id.
+        // If this cluster's lease has a shorter time to live, it is not the one that was granted,
+        // but an earlier one with the same id.
         (_, &Outcome::LeaseGrant { id, ttl_seconds }) => {
             view.lease_ttl_seconds(id)?.is_some_and(|kept| kept >= ttl_seconds)
         }
@@ -259,9 +262,12 @@ fn judge_late_answer(
     if is_one_handover_later && is_kept && executed.revision <= state.handed_over_at {
         Ok(executed)
     } else if is_one_handover_later && state.phase != Phase::Returning {
-        // A return that begins from now on finds the stray change, and is refused.
+        // The one handover was a switch, so this cluster leads and lacks the change, which may be
+        // repeated here. The stray change at the source cannot come back: a return that begins from
+        // now on finds it, and is refused.
         Err(MoveError::Outdated)
     } else {
+        // A return has begun, and may have missed the stray change. So the outcome is unknown.
         Err(MoveError::Unavailable("the request has outlasted a switch and a return".to_owned()))
     }
 }
@@ -304,8 +310,9 @@ async fn repeat_here(
                 IdOrigin::Client => Step::NamedGrant { id, ttl_seconds },
                 IdOrigin::Member => Step::Leases(vec![(id, Some(ttl_seconds))]),
             },
-            // The copy has the deletions by now, so these keys are of a later lease or of another
-            // history. The leader finds out which.
+            // The lease still has keys here, although the copy has got the deletions that its
+            // revocation has made. So these keys are of a later lease with the same id, or of
+            // another history. The lease stays, and the leader finds out which.
             (&Operation::LeaseRevoke { id }, _) if host.view()?.first_lease_key(id, &[])?.is_some() => {
                 return Ok(());
             }

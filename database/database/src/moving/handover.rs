@@ -50,14 +50,16 @@ impl<H: Host> Leader<'_, H> {
     pub async fn switch_on_order(&self) -> Result<(), MoveError> {
         let mut failed_at = None;
         loop {
+            // An earlier leader may have left an attempt under way.
             self.abandon().await?;
             let order = self.next_order().await;
             let Err(error) = race(self.switch(order), self.fail_when_replaced(order)).await else {
                 return Ok(());
             };
 
+            // The failed attempt is abandoned first, since only a fence of an earlier epoch can be
+            // lifted. `follow_status` would lift it too, but later, and clients are waiting.
             self.abandon().await?;
-            // `follow_status` would lift the fence too, but clients are waiting.
             let _ = self.lift_fences().await;
             if let MoveError::Diverged(_) = error {
                 return Err(error);
@@ -70,6 +72,7 @@ impl<H: Host> Leader<'_, H> {
     pub async fn feed_back_until_order(&self) -> Result<(), MoveError> {
         let mut failed_at = None;
         loop {
+            // An earlier leader may have left an attempt under way.
             self.abandon().await?;
             self.hold_history_since_switch().await?;
 
@@ -92,6 +95,7 @@ impl<H: Host> Leader<'_, H> {
             };
             let Err(error) = result else { return Ok(()) };
 
+            // Clients wait while a failed return is under way, so it is abandoned before any pause.
             self.abandon().await?;
             self.report("way back", Err(error.clone())).await;
             if let Some(order) = self.progress()?.state.order {
@@ -329,7 +333,9 @@ impl<H: Host> Leader<'_, H> {
             leases.clear();
         }
 
-        // If the copy has another time, a client may have used the id again meanwhile.
+        // A lease seems unchanged if the source still lists it, and the copy has the same time to
+        // live for it. With another time, it may have ended, and a client may have used its id for
+        // a new one. The other listed leases are renewed, which yields their times.
         let own = self.own_leases()?;
         leases.retain(|id, ttl| ids.contains(id) && own.get(id) == Some(ttl));
         let new = ids.iter().copied().filter(|id| !leases.contains_key(id)).collect();
@@ -403,7 +409,8 @@ impl<H: Host> Leader<'_, H> {
     /// Feeds the source until its hash shows that it is equal.
     async fn prove_feedback(&self, feedback: &mut Feedback<'_, H>) -> Result<(), MoveError> {
         let host = self.host;
-        // Each revision after this one is confirmed by its answer, and the hash covers the others.
+        // The source's answers confirm each revision that is fed from here on. Only a hash can
+        // confirm the earlier ones, so it must be of this revision or a later one.
         let unconfirmed = feedback.revision;
         let ordered_at = host.now();
         loop {
@@ -428,7 +435,8 @@ impl<H: Host> Leader<'_, H> {
         }
 
         feedback.round(Leases::Included).await?;
-        // Clients were promised the full time by their last renewals here.
+        // A client may have just renewed a lease here, and was promised its full time. etcd is
+        // about to decide when leases end, so all of them are renewed there.
         let theirs = if self.has(MoveFlaw::ReturnWithoutRenewals) {
             feedback.leases
         } else {
@@ -448,7 +456,8 @@ impl<H: Host> Leader<'_, H> {
             return Err(MoveError::Diverged(format!("etcd has made revision {found} by itself")));
         }
 
-        // The source's renewals will promise its own times, which may be longer.
+        // From here on etcd answers the renewals, and promises its own times, which may be longer.
+        // So this cluster takes those times too.
         self.set_leases(epoch, &own, &theirs).await?;
         self.enter(epoch, Phase::Following).await.map(drop)
     }
@@ -464,7 +473,9 @@ impl<H: Host> Leader<'_, H> {
         if let Err(error) = fenced
             && !state.order.is_some_and(|order| order.is_forced)
         {
-            // In a new epoch, the fence is lifted if it should still arrive.
+            // The request for the fence may still arrive. The phase is `Leading` already, and is
+            // entered again for the sake of a new epoch. At etcd, the late fence is then one of an
+            // earlier epoch, and is lifted.
             self.enter(state.epoch, Phase::Leading).await?;
             return Err(MoveError::Obstacle(format!(
                 "{} cannot be fenced: {error}\nIf it is gone for good, give --force",

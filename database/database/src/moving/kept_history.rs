@@ -129,7 +129,8 @@ pub(super) fn page<S: Reader>(
 
     let unbroken = unbroken_length(from, &changes);
     let begins_after_gap = unbroken == 0 && !changes.is_empty();
-    // If the cursor has stopped short of `until`, the store is only still writing the changes.
+    // An empty list has two causes. If the cursor has reached `until`, these revisions have no
+    // changes, which is an error. If it has stopped short, the store is only still writing them.
     let has_none = changes.is_empty() && cursor.complete_up_to().is_some_and(|complete| complete >= until);
     if begins_after_gap || has_none {
         return Err(StoreError::Compacted { requested: from, compacted: view.compacted() });
@@ -138,8 +139,9 @@ pub(super) fn page<S: Reader>(
     Ok(changes)
 }
 
-/// The number of changes before the first gap in their revisions, which should begin at `from` or
-/// right after it.
+/// The number of changes before the first gap in their revisions. They may begin at `from` or right
+/// after it, so it is no gap if only `from` itself has no changes. A caller that needs that
+/// revision has to check the first change.
 fn unbroken_length(from: Revision, changes: &[KeyChange]) -> usize {
     let mut last = from;
     for (index, change) in changes.iter().enumerate() {
@@ -188,7 +190,9 @@ impl<H: Host> Leader<'_, H> {
         let first = self.progress()?.revision;
         let Some(primary) = self.ask_same_primary(Step::AskHistory(first)).await? else { return Ok(false) };
         let Some(changes) = primary.asked.history else { return Ok(false) };
-        // A damaged primary that has given up keys refuses a watch without a compaction.
+        // This method is called because the primary has refused a watch as compacted. If it has not
+        // compacted beyond the copy, the refusal has another cause: a damaged primary also answers
+        // so after it has given up lost keys. No kept history helps then.
         if first >= primary.compacted {
             return Ok(false);
         }

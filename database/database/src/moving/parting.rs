@@ -185,7 +185,9 @@ impl<H: Host> Leader<'_, H> {
         revision: Revision,
         source_revision: Revision,
     ) -> Result<Inquiry, MoveError> {
-        // etcd may omit the deletions at its compacted revision, and then has nothing to send.
+        // etcd may omit the deletions at its compacted revision. So it may have nothing to send if
+        // it has no later revision than `revision`, and has compacted up to that one. A read of the
+        // revision before shows the latter, because the compacted revision itself stays readable.
         let may_be_silent = source_revision <= revision && self.source().is_compacted(revision - 1).await?;
         let mut watch = self.source().watch(revision).await?;
         self.check_witness_not_lost().await?;
@@ -277,6 +279,7 @@ impl<H: Host> Leader<'_, H> {
         if becomes_stale {
             steps.push(Step::Enter(Phase::Stale, "etcd has another history than the copy".to_owned()));
         }
+        // Entering `Stale` counts throughout the stage, so that step names the stage's first epoch.
         let mut changes = changes_of(None, self.stage, &steps);
         // A new phase drops the notes. So the note comes after it in the same batch, and names the
         // epoch that the phase begins.

@@ -11,6 +11,10 @@
 //! The primary keeps the newest fence of each standby, raised or lifted, under the id of that
 //! standby's move. A fence has the standby's *epoch*, a number that rises with each phase of the
 //! move, so a late request cannot undo a newer one.
+//!
+//! A standby also leaves a *witness* here: the revision of its copy, which it renews as the copy
+//! advances. A primary that has lost data has no witness or an old one, and so the standby notices
+//! the loss (`witness.rs`).
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
@@ -120,7 +124,8 @@ impl Exchange {
             return obstacle(UNKNOWN_STEP);
         };
         let witness = witness::find(view, self.id)?;
-        // Steps that change nothing stay out of the log, so that it keeps its format level.
+        // An entry may raise the primary's format level, so steps that would change nothing stay
+        // out of the log.
         steps.retain(|step| self.needs_entry(step, &state, witness, view.revision()));
 
         let mut changes = changes_of(Some(self.id), self.epoch, &steps);
@@ -151,7 +156,9 @@ impl Exchange {
             }
             Step::Fence { is_raised: false } => state.fenced_by() == Some(self.id),
             &Step::Witness { revision, least, holds_history } => {
-                // A first witness comes without `least`, and so needs no earlier one.
+                // `least` is the revision of a witness that the standby has left before. A primary
+                // that lacks that witness, or the new `revision`, has lost data, and a new witness
+                // would hide the loss. A first witness comes without `least`.
                 let has_earlier_witness =
                     least.is_none_or(|least| witness.is_some_and(|old| old.revision >= least));
                 let has_standbys_history = has_earlier_witness && revision <= newest;

@@ -1,14 +1,17 @@
 //! Keeps a standby able to lead while it copies its primary anew.
 //!
-//! A new copy empties the store, and has no whole state until its *base* is complete, that is, the
-//! pages with the versions up to the primary's compacted revision. The primary may be lost before
-//! that. So each member saves the stale copy on its own disk, and the leader begins only when it
-//! has saved its own.
+//! A store is *whole* if it has all keys of its revision. A new copy empties the store, which is
+//! not whole again until the copy's *base* is complete, that is, the pages with the versions up to
+//! the primary's compacted revision. The primary may be lost before that. So each member saves the
+//! stale copy on its own disk, and the leader begins only when it has saved its own.
 //!
 //! A forced switch then *reverts*: the member that gets the order sends its saved copy through the
 //! log, as the base of a further copy. One entry completes that base and lets the cluster lead, so
 //! the old keys never pass for those of the primary's later revision. A *unit* of time is one
 //! election timeout.
+//!
+//! Each new copy begins a new *stage* of the move. A `Leader` belongs to one stage, and its reads
+//! and proposals fail as outdated in any other (`leader.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,8 +62,9 @@ impl<H: Host> Leader<'_, H> {
     /// Saves the whole copy of a standby, before a new one replaces it.
     pub async fn save_copy(&self) -> Result<(), MoveError> {
         let own = self.progress()?;
-        // Without a noted witness, this is a first copy in a cluster with a member of version
-        // 0.1.4, which could not read `Step::Saved`.
+        // Version 0.1.4 can read neither `Step::Saved` nor the step that notes the witness in this
+        // cluster's log. So a noted witness shows that no member runs it. Without one, this is a
+        // first copy in a cluster that may have such a member, and nothing is saved.
         if own.state.proofs.witnessed.is_none() || self.has(MoveFlaw::ErasesFirst) {
             return Ok(());
         }
@@ -103,7 +107,7 @@ impl<H: Host> Leader<'_, H> {
         let users = std::mem::take(&mut snapshot.users);
         let MoveState { id, cluster_id, term, is_standby, .. } = *state;
         self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
-        // `Begin` has started a new stage.
+        // `Begin` has started a new stage, in which this leader goes on.
         self.stage += 1;
         self.commit(&lease_steps(&BTreeMap::new(), &snapshot.leases)).await?;
 

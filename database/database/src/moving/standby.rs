@@ -95,8 +95,9 @@ impl<H: Host> Leader<'_, H> {
 
         let has_compacted = primary.compacted > self.progress()?.compacted;
         if has_compacted || primary.leases != own.leases {
-            // The witness is not proof enough. An old copy of the primary's disks has it too, if
-            // that lacks only later changes.
+            // Leases and compactions may be taken only from a primary with the same history. The
+            // witness is not proof enough. A primary that runs on an old copy of its disks has it
+            // too, if that copy was made after the witness, and yet lacks the later changes.
             self.check_source_shows_same_history().await?;
         }
         self.adopt_leases(epoch, &own, primary.leases).await?;
@@ -136,7 +137,11 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// Fails unless a primary that has come back after a forced switch is from a snapshot of this
-    /// cluster. Its revision cannot show that: a restore of its own snapshot may skip as many.
+    /// cluster.
+    ///
+    /// This cluster has skipped many revisions in that switch. Yet a high revision at the primary
+    /// proves nothing, because a restore of the primary's own snapshot may skip as many. So the
+    /// hashes must be equal.
     async fn check_origin(&self, primary: &Primary) -> Result<(), MoveError> {
         let own = self.progress()?;
         let Some(forced_at) = own.state.forced_at else { return Ok(()) };
@@ -145,6 +150,7 @@ impl<H: Host> Leader<'_, H> {
             return Ok(());
         }
 
+        // In the first two cases the hashes cannot be equal, so they are not computed.
         let difference = if primary.revision < own.compacted {
             let missing = (primary.revision - forced_at).max(0);
             format!("{missing} revisions after {forced_at} that are missing here")

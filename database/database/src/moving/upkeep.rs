@@ -9,6 +9,13 @@
 //! 3. It proposes the differences, except for leases that have changed here since the baseline.
 //! 4. It asks again for the leases that differed, in case its entry has overwritten a later grant.
 //!
+//! The source's watch does not show grants. So a member that passes a grant on to etcd also writes
+//! it to this cluster's log. Those with ids that clients have chosen are counted in
+//! [`MoveState::grants`], by which the entry of step 3 can tell those that came after the baseline.
+//!
+//! A source that was restored or has lost data has *another history*, and the copy may then be the
+//! last one of this history. So the history is checked before an answer may remove anything here.
+//!
 //! At etcd, a fence is the alarm CORRUPT for a made-up member id. That id names the move and its
 //! *epoch*, which rises with each new phase. A *unit* of time is one election timeout.
 
@@ -32,8 +39,8 @@ pub const FENCE_BY_HAND: u64 = FENCE_PREFIX << 48 | 0xff_ffff;
 pub(super) const LEASE_REQUESTS_MAX: usize = 64;
 /// The most leases in one entry.
 const ENTRY_LEASES_MAX: usize = 50_000;
-/// Where time matters, all leases are read again only if there are at most so many. That would show
-/// an id that was used again.
+/// Reading a lease again can show that its id now belongs to another lease, but it takes a request
+/// for each. Where time matters, all leases are read again only if there are at most so many.
 pub(super) const REREAD_LEASES_MAX: usize = 1_000;
 /// The least units of time before hashes that have differed are compared again.
 const DIVERGED_REST_UNITS: u32 = 5;
@@ -192,7 +199,8 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// Lists the source's leases once more, and adds those of the baseline to `theirs` that are
-    /// back. A client may have used the id of an ended lease again, and have its acknowledgement.
+    /// back. Since the first list, a client may have been granted a new lease under the id of an
+    /// ended one. The copy must not drop that id, because the client relies on its grant.
     async fn keep_relisted_leases(
         &self,
         own: &LeaseBaseline,
@@ -281,8 +289,9 @@ impl<H: Host> Leader<'_, H> {
         propose(self.host, epoch, &steps).await
     }
 
-    /// Whether a lease has a key that was put after a revision. One key tells whether its id was
-    /// used again, because the end of the earlier lease has deleted all others.
+    /// Whether a lease has a key that was put after a revision. It looks only at the first key. If
+    /// the lease has ended since and its id was used again, that end has deleted all older keys, so
+    /// any key that the id has is a newer one.
     fn has_key_since(&self, id: LeaseId, revision: Revision) -> Result<bool, MoveError> {
         let view = self.host.view()?;
         let Some(key) = view.first_lease_key(id, &[])? else { return Ok(false) };
@@ -338,6 +347,7 @@ impl<H: Host> Leader<'_, H> {
         let found = self.source().users_version().await?;
         let revision = self.progress()?.state.users_revision;
         let own = auth_version_of(&*self.host.view()?)?;
+        // The revisions of users begin at 1, whereas `users_revision` may still be 0.
         Ok(found.map(|found| found.revision > revision.max(1) || found.enabled != own.enabled))
     }
 
@@ -358,12 +368,14 @@ impl<H: Host> Leader<'_, H> {
         }
         let users = self.source().snapshot().await?.users;
 
-        // The users of another history must not guard the last copy of this one.
+        // If the source has another history, its users must not replace those that control the
+        // access to the last copy of this one.
         let state = self.progress()?.state;
         if state.phase.at_rest() == Phase::Following {
             self.check_source_shows_same_history().await?;
         } else if state.is_whole() {
-            // Requests wait for the users, so a copy that is far behind must get them too.
+            // Requests wait for the users, so a copy that is far behind must get them too. The
+            // source may need long to show such a copy's history, so this check accepts silence.
             self.check_source_shows_no_other_history().await?;
         }
         propose(self.host, epoch, &[Step::Users(users)]).await
@@ -450,11 +462,13 @@ impl<H: Host> Leader<'_, H> {
     pub async fn compare(&self, urgency: Urgency) -> Result<(), MoveError> {
         if self.progress()?.state.phase.source_leads() {
             self.follow_users(IfUnknown::Download).await?;
-            // The copy then has all that was acknowledged while requests were passed on.
+            // While the copy was incomplete or stale, members have passed changes on to the source
+            // and acknowledged them without waiting for the copy. After this call it has them all.
             self.catch_up().await?;
-            // No member has repeated the grants from the time when requests were passed on, and a
-            // forced switch may follow. So the times of all leases are read. That is skipped only
-            // if an operator waits, there are many leases, and an earlier comparison has read them.
+            // The grants of that time were not written to this cluster's log, so the copy may have
+            // the time of an earlier lease under the same id. A forced switch could no longer ask
+            // the source, so the times of all leases are read here. That is skipped only if an
+            // operator waits, there are many leases, and an earlier comparison has read them.
             let is_first = self.progress()?.state.equal.is_none();
             let is_cheap = self.own_leases()?.len() <= REREAD_LEASES_MAX;
             let may_take_long = is_first || urgency == Urgency::Routine;

@@ -170,8 +170,10 @@ impl<H: Host> Leader<'_, H> {
             let Some(primary) = self.ask_same_primary(Step::AskWitness).await? else { return Ok(()) };
             let shown = primary.asked.witness;
             if shown < Some(own.revision) {
-                // No witness vouches for this primary. Any would take the offer, and pass for the
-                // right one from then on. So its history is compared first.
+                // There is no recent note, and the witness is below the copy's revision or missing,
+                // so it proves nothing. A primary that has lost data would take the offer too, and
+                // its new witness would pass for a proof from then on. So the histories are
+                // compared first.
                 self.catch_up().await?;
                 self.check_source_shows_same_history().await?;
             }
@@ -180,7 +182,9 @@ impl<H: Host> Leader<'_, H> {
 
         let offer = Step::Witness { revision: own.revision, least, holds_history: true };
         let found = self.ask_same_primary(offer).await?.and_then(|primary| primary.asked.witness);
-        // An old witness that the primary has not renewed must not become a recent one.
+        // A note makes its witness recent. If the primary has not taken the offer, `found` may be
+        // its old witness, which must not become recent. So only one that has reached the copy's
+        // revision is noted.
         if found > noted && found >= Some(own.revision) {
             self.note_witness(found).await;
         }
@@ -211,8 +215,9 @@ impl<H: Host> Leader<'_, H> {
     pub async fn adopt_primary(&self, revision: Revision) -> Result<(), MoveError> {
         let state = self.progress()?.state;
         let found = self.leave_first_witness(state.id, revision).await?;
-        // The note must go back to what the primary has, or the primary would count as parted after
-        // the return.
+        // If the primary's witness is below the noted one, `ask_same_primary` would take that for a
+        // loss of data once the primary leads again. So the note must go back to what the primary
+        // has, and here a failure to propose it is an error.
         if found < state.proofs.witnessed {
             return propose(self.host, self.stage, &[Step::Witnessed(found)]).await;
         }
@@ -249,7 +254,8 @@ impl<H: Host> Leader<'_, H> {
         }
 
         if own.state.proofs.recent_witness().is_none() {
-            // The note was refused or lost. Without it, the copy would not be saved.
+            // The note was refused or lost, and is made up for here. Before a new copy replaces the
+            // old one, `save_copy` saves that to disk, but only if a witness is noted.
             propose(self.host, self.stage, &[Step::Witnessed(found)]).await?;
         }
         Ok(())

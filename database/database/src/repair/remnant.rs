@@ -41,6 +41,8 @@ impl Remnant {
     /// The next request of a member whose log is committed up to `commit`. It asks for the entries
     /// from there to the beginning of the tail.
     pub(crate) fn missing(&self, commit: Index) -> MissingEntries {
+        // The entry at `commit` is requested too, although the member has it. Raft can then tell
+        // that the tail continues its log. No entry has the index 0.
         let from = commit.max(Index(1));
         match self.tail.first() {
             Some(first) => MissingEntries { known: first.id(), from, end: first.index },
@@ -50,6 +52,8 @@ impl Remnant {
 
     /// Takes the answer to the request `asked`. Returns whether the tail has grown by it.
     pub(crate) fn take(&mut self, asked: MissingEntries, mut entries: Vec<Entry>) -> bool {
+        // If the tail has grown since the request, the answer no longer ends where the tail begins.
+        // So the request is compared with the one that would be made now, apart from `from`.
         let MissingEntries { known, end, .. } = self.missing(asked.from);
         let is_current = asked.known == known && asked.end == end;
         let is_next = is_current && entries.last().is_some_and(|last| last.index.next() == end);
@@ -87,8 +91,10 @@ impl MissingEntries {
     /// The last of the requested entries that one log has; at least one, if it has any. `entry`
     /// looks an index up in that log.
     fn find<'e>(&self, entry: impl Fn(Index) -> Option<&'e Entry>, bytes_max: usize) -> Vec<Entry> {
-        // This log must have the entry `known`, or the last requested entry with the same term. Two
-        // entries of one term are of one leader, and so of one log.
+        // Only the entries that came before `known` in its own log may be sent. A log that has
+        // `known` has those (Log Matching). A log without `known` serves too, if its last requested
+        // entry has the term of `known`: one leader has written both entries, so the earlier one
+        // came before `known` in that leader's log.
         let has_term = |index| entry(index).is_some_and(|entry| entry.term == self.known.term);
         let is_related = has_term(self.known.index) || has_term(Index(self.end.0.saturating_sub(1)));
         if !is_related {

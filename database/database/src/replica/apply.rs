@@ -172,9 +172,12 @@ fn apply_command<K: Kv>(
         exit_with(too_new(&format!("the entry at {index}"), level));
     }
     let envelope = Envelope::decode(bytes.clone()).expect("a committed entry holds an envelope");
+    // The cluster's level rises only if the entry leaves something that older programs cannot read.
+    // For any other entry, `lasting` is the first level.
     if level.lasting() > state.cluster.status.level {
         state.cluster.status.level = level.lasting();
-        // Persist soon, so that an older program refuses the store at its start.
+        // Persist soon, so that an older program refuses the store at its start. Setting the count
+        // of entries to its limit makes that due at the end of the batch.
         base.persistence.entries = state.config.persist_entries;
     }
 
@@ -189,7 +192,7 @@ fn apply_command<K: Kv>(
     let Envelope { origin, boot, sequence, .. } = envelope;
     let reply = state.change(index, envelope, batch)?;
     sharding.follow_entry(state, index);
-    // The replaced store is durable already.
+    // Emptying the store for the copy of a move has made it durable, so nothing is left to persist.
     if batch.has_emptied_store {
         base.persistence.settle();
     }
@@ -221,13 +224,17 @@ fn finish_batch<K: Kv>(
     );
 
     // Watches end where keys or their history are gone. `unblocked` has the streams of these
-    // watches, whose requests for progress may have an answer now.
+    // watches, whose requests for progress may have an answer now. The second argument of
+    // `cancel_within` is the revision at which the span counts as compacted: the watches that need
+    // an earlier one end.
     let mut outputs = HubOutput::new();
     let mut unblocked = Vec::new();
     if let Some(range) = &batch.abandoned {
         unblocked = base.hub.cancel_within(&range.span, revision, revision, &mut outputs);
         sharding.follow_abandonment(&mut base.hub, range, revision);
     }
+    // A span's history is *broken* if a change has replaced lost keys without their events. That
+    // may concern `revision` itself, so the span counts as compacted at the next one.
     for span in base.state.store.take_broken_history() {
         unblocked.extend(base.hub.cancel_within(&span, revision + 1, revision, &mut outputs));
         base.impairment.note_given_up(span);
@@ -246,6 +253,8 @@ fn finish_batch<K: Kv>(
         base.hub.answer_progress(stream, revision, &mut outputs);
     }
     reply_to_watches(outputs, out);
+    // The watches that are behind have missed these events. Their next step reads more history for
+    // each run of them, so that they gain on the writers.
     if base.may_catch_up() {
         base.missed_runs += batch.revisions.len();
     }

@@ -89,7 +89,9 @@ impl<K: Kv> Base<K> {
         self.hub.wants_history() && self.impairment.allows_catch_up()
     }
 
-    /// Removes some compacted changes. Returns whether there is more to do now.
+    /// Removes some compacted changes, or expands a part of a *range tombstone*, a large deletion
+    /// whose keys are still in the engine. It also begins to persist the store when that is due.
+    /// Returns whether there is more to do now.
     pub fn sweep(&mut self, out: &mut Output<Node>) -> bool {
         let State { store, config, compacting, .. } = &mut self.state;
         let had_tombstones = store.has_range_tombstones();
@@ -98,9 +100,10 @@ impl<K: Kv> Base<K> {
         let changes = config.compact_step_changes.min(self.sweep_changes_max);
         let sweep = self.impairment.sweep(store, changes);
         *compacting = sweep != Some(Sweep::Done);
-        // Expanding a large deletion may break the history of lost keys. No watch has to be
-        // cancelled for that here: those of the deletion wait for its history, and learn of the
-        // break there.
+        // An expansion may delete keys that damage has lost. These get no events, so the store
+        // lists their history as broken, for their watches to be cancelled. The list is dropped
+        // here, because those watches are waiting to read the deletion from the history, and that
+        // read will tell them of the break.
         store.take_broken_history();
         let found = store.revision();
         assert!(found == revision, "expected a sweep to keep the revision {revision}, found {found}");
@@ -130,7 +133,8 @@ impl<K: Kv> Base<K> {
 
     pub fn watch(&mut self, stream: RequestId, control: WatchControl, out: &mut Output<Node>) {
         let mut outputs = HubOutput::new();
-        // A new watch may need only sound history.
+        // Damage in the history pauses the catch-up of all watches. A new watch may need only the
+        // intact part, so the pause is lifted. It is set again if the watches are still stuck.
         self.impairment.retry_watches();
         self.hub.control(stream, control, &self.state.store.view(), &mut outputs);
         reply_to_watches(outputs, out);

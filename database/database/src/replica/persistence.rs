@@ -86,8 +86,9 @@ impl Persistence {
     }
 
     /// Takes back most of the count for an entry of `size` bytes that concerns only shards which
-    /// this member does not hold. Each persist writes a table, and small tables cost more to write
-    /// and to merge.
+    /// this member does not hold. The caller has already counted it in full, like any entry. Such
+    /// entries should cause few persists, because each persist writes a table, and small tables
+    /// cost more to write and to merge.
     pub fn discount_foreign_entry(&mut self, config: &ReplicaConfig, index: u64, size: usize) {
         // Only every fourth index keeps its count. A persist that is due already stays due.
         if !index.is_multiple_of(FOREIGN_ENTRIES_PER_OWN) && self.entries < config.persist_entries {

@@ -86,7 +86,8 @@ impl<K: Kv> Replica<K> {
     }
 }
 
-/// Applies the entries of the log up to `committed`.
+/// Applies the entries of the log up to `committed`, from where the store is, so a second call goes
+/// on where the first has stopped. It also notes which entries an earlier life may have applied.
 fn replay<K: Kv>(
     base: &mut Base<K>,
     sharding: &mut Sharding,
@@ -107,7 +108,7 @@ fn replay<K: Kv>(
     // then the store can be repaired.
     let dropped = base.impairment.drop_stalled();
     let applied = replayable - dropped;
-    // The output of the replay has reached no node.
+    // The output of the replay has reached no node, so the next job must report the status again.
     base.reports.forget_status();
     let may_be_behind =
         base.state.point.index < committed.index || log[applied..].iter().any(|entry| is_change(entry));
@@ -155,18 +156,22 @@ fn replay_last_copy<K: Kv>(
         base.state.outcomes.expect_repeats_through(last.index);
     }
 
-    // Entries may replace unreadable values without a preserved store, and keys that may be lost.
+    // A running member replaces an unreadable value only once a preserved store has it. Here
+    // entries need not wait for that, and they may also replace keys that may be lost.
     base.state.store.keep_no_values();
     base.state.store.set_tolerance(Tolerance::LastCopy);
-    // The committed entries come first, since they decide whether this member is the only voter.
+    // The replay has up to three passes. The first applies the entries that are known to be
+    // committed, since they decide whether this member is the only voter. If it is, the second
+    // applies the rest of the log.
     replay(base, sharding, saved, committed);
     let is_only_voter = base.state.point.configuration.voters.len() == 1;
     let committed = if is_only_voter { last.unwrap_or(committed) } else { committed };
     replay(base, sharding, saved, committed);
     let is_next_entry_new = base.state.first_outcome(base.state.point.index.next()) == FirstOutcome::None;
     if is_next_entry_new {
-        // No client has seen the outcome of the rest. The member would refuse an entry that
-        // depends on lost data, and go on.
+        // The passes above may stop at an entry that depends on lost data. No client has seen the
+        // outcome of the entries from there on. So the third pass does what the member would do: it
+        // refuses such entries, and goes on.
         base.state.store.set_tolerance(Tolerance::Refusing);
         replay(base, sharding, saved, committed);
     }

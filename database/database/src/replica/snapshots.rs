@@ -88,6 +88,10 @@ impl<K: Kv> Snapshots<K> {
 
     /// Installs the chunk at `cursor` of a snapshot that replaces a damaged store.
     ///
+    /// Raft takes no part in this. So the snapshot's point must be among the entries that the node
+    /// has already given to the replica, and that wait there for a repair. To the node it then
+    /// looks as if they had been applied (`damage/replacement.rs`).
+    ///
     /// # Panics
     /// If no entry waits for a repair, or the snapshot is of a later entry than the last one that
     /// waits.
@@ -104,6 +108,7 @@ impl<K: Kv> Snapshots<K> {
             last_waiting.is_some_and(|last| last >= point.index),
             "expected a snapshot of an entry that waits for a repair, up to {last_waiting:?}, found {point:?}"
         );
+        // A snapshot is of no use if it has none of the waiting entries, or no keys.
         if point.index <= base.state.point.index || !base.state.snapshot_has_keys() {
             return Installation::Failed;
         }
@@ -257,7 +262,9 @@ impl<K: Kv> Snapshots<K> {
         // Entries that have waited for the copy of a shard are applied first.
         apply::resume(base, sharding, out);
         if base.state.cluster.status.level >= Level::SHARDS && base.state.point.index >= point.index {
-            // The store is ahead of the log, and only the log needs this snapshot.
+            // From this format level on, a log may end before its store. The leader then sends a
+            // snapshot that the store includes already. The store stays, and is made durable,
+            // because Raft lets the log begin after the snapshot's point.
             base.persist(out);
             return raft::Done::Installed { point, next: None };
         }
@@ -307,6 +314,7 @@ fn replace_store<K: Kv>(state: &mut State<K>, installer: Installer<K::Staging>) 
     // The metadata that is this member's own stays. A planted bug keeps the old session table too.
     let is_flawed = state.has(ShardFlaw::SharedStateLacksSessions);
     state.store.install_shared(installer, |name| is_local(name) || (is_flawed && name == META_SESSIONS))?;
+    // The keys are still at the revision `seen`, so they are marked as needing the later changes.
     state.fall_behind(seen)?;
 
     state.store.flush()?;

@@ -2,6 +2,10 @@
 //!
 //! `synod shard rebalance`, `synod shard copies` and `synod member remove` ask this. So does the
 //! leader before it advises one of them, so that its advice is not refused.
+//!
+//! A *piece* is a shard that is to be placed, and its *target* is the members that shall hold it. A
+//! zone is *out* if all its members that are to hold shards are down or away. The layout then adds
+//! fewer copies in the other zones, so that these do not fill up.
 
 use std::collections::{BTreeMap, BTreeSet};
 

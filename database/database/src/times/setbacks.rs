@@ -6,11 +6,13 @@
 //!
 //! For example, with a mark in each second, the clock goes back from 1,000 s to 200 s. The marks
 //! that are more than a minute ahead of it are dropped: those from 261 s to 1,000 s. The times from
-//! 200 s on are then in doubt, up to the first new mark beyond 1,000 s.
+//! 200 s on are then in doubt, up to the first new mark beyond 1,000 s. If 1,000 s was right, the
+//! new mark for 500 s is really made at 1,300 s, and has 800 s of later changes.
 //!
-//! There is one exception. A clock that was a year ahead for a moment must not block the year that
-//! it has skipped. So the times before the first dropped mark are accepted as long as the clock has
-//! not passed the last dropped one.
+//! There is one exception. Suppose that a clock leaps a year ahead, makes a few marks, and is set
+//! back. Those marks are dropped, and by the rule above the whole coming year would be refused. But
+//! that year lies before the first dropped mark. So the times before the first dropped mark are
+//! accepted, as long as the clock has not passed the last dropped one.
 //!
 //! Earlier versions drop the same marks, and carry this list along unread.
 

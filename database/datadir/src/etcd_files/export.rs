@@ -74,7 +74,8 @@ pub fn export_changes<S: Reader, E: From<ExportError>>(
         newest = newest.max(change.kv.mod_revision);
         push(&mut sorter, change)
     })?;
-    // etcd takes the revision of a file from its last change, so the newest revision needs one.
+    // etcd takes the revision of a file from its last change, so the newest revision needs one. If
+    // it has none, it gets the deletion of `REVISION_MARK`, a key that never existed.
     if newest < view.revision() {
         let kv = KeyValue { key: REVISION_MARK.into(), mod_revision: view.revision(), ..KeyValue::default() };
         push(&mut sorter, KeyChange { kv, sub_revision: 0, deleted: true })?;
@@ -128,7 +129,8 @@ pub(super) fn push(
     let mut at = Vec::with_capacity(POSITION_BYTES + if deleted { kv.key.len() } else { 0 });
     at.extend_from_slice(&kv.mod_revision.to_be_bytes());
     at.extend_from_slice(&sub_revision.to_be_bytes());
-    // The mark of a raised revision has no key, and no other field either.
+    // etcd stores only the key of a deletion. A change without a key is the entry that etcdutl
+    // writes for `--bump-revision`, which has no other field either.
     let value = if deleted || kv.key.is_empty() {
         at.extend_from_slice(&kv.key);
         mvccpb::KeyValue { key: kv.key, ..Default::default() }

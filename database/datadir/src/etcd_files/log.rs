@@ -151,8 +151,9 @@ impl EtcdLog {
             let Some(record) = frame.record(&file, checksum) else {
                 return match frame.flaw(&file, checksum) {
                     Flaw::Unwritten => Ok(()),
-                    // A lost sector cannot be the cause if etcd has applied a later entry, which it
-                    // syncs first.
+                    // A sector can be lost only from a write that was not synced, and etcd syncs an
+                    // entry before it applies it. So this counts as a torn write only if all
+                    // applied entries came before it.
                     Flaw::BlankSector if is_last && self.reaches(applied) => {
                         tracing::warn!(path = %path.display(), at, "ignored a torn write at the end of etcd's log");
                         Ok(())
@@ -268,6 +269,8 @@ impl Frame {
     fn flaw(&self, file: &[u8], checksum: u32) -> Flaw {
         let body = &file[self.start..];
         if self.length == 0 {
+            // No record is empty. So this is the unused end of the file if only zeros follow, and a
+            // lost sector if the zeros reach from the prefix to the end of a sector.
             let prefix = self.start - PREFIX_BYTES;
             let sector_end = self.start.next_multiple_of(SECTOR_BYTES).min(file.len());
             return if is_blank(body) {
@@ -278,7 +281,9 @@ impl Frame {
                 Flaw::WrongLength
             };
         }
-        // etcd syncs the first record of a file before it gives the file its name.
+        // etcd syncs the first record of a file before it gives the file its name, so that one
+        // cannot be torn. And if a record is sound when it is measured by its own fields, only its
+        // prefix can be wrong.
         let is_first = self.start == PREFIX_BYTES;
         if is_first || Record::leading(body).is_some_and(|record| record.follows(checksum)) {
             return Flaw::WrongLength;

@@ -127,8 +127,9 @@ impl<B: MemberApi> KvService<B> {
 
     /// Compacts history.
     pub async fn compact(&self, request: pb::CompactionRequest) -> Result<pb::CompactionResponse, Status> {
-        // Replicas accept any user's compaction, because older logs have such entries. So no check
-        // follows this one, and it waits for the newest roles.
+        // Replicas accept any user's compaction, because older logs have such entries. So this is
+        // the only check of the permission. It therefore waits until this member has applied all
+        // changes of users and roles that were acknowledged before.
         self.0.check_root().await?;
         let pb::CompactionRequest { revision, physical } = request;
         let applied = match self.0.backend.propose(Operation::Compact { revision }).await {

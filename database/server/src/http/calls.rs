@@ -468,7 +468,8 @@ impl<B: MemberApi> Calls<B> {
             Some(CallState::Receiving(request)) => {
                 http.release(stream, data.len());
                 let limits = &self.dispatch.edge.limits;
-                // A revision that ends a large lease needs more room than any client's request.
+                // A standby's request may carry all changes of a revision. If that revision ends a
+                // lease with many keys, it needs more room than any client's request.
                 let bytes_max = if is_from_standby { CHANGE_BYTES_MAX } else { limits.message_bytes_max() };
                 let bytes_before = request.bytes;
                 let pushed = request.push(data, bytes_max);

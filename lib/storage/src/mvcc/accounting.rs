@@ -200,7 +200,9 @@ fn entry_bytes(
         Space::Current => {
             let (key, head) = entry;
             let version = Version::decode_current(head.bytes).map_err(damaged(space))?;
-            // A span that is being cleared loses its changes before its newest versions.
+            // The pointer says whether the `Log` should have this version. That is checked too,
+            // because a span that is being cleared loses its entries in the `Log` before those in
+            // `Current`. The version then has to be counted here.
             let is_logged = !state.pointer_to(&version).in_past
                 && reader.get_beginning(Space::Log, &version.position.key())?.is_some();
             let bytes = if is_logged { 0 } else { version_bytes(&key, &version) + head.omitted_bytes as i64 };

@@ -21,6 +21,9 @@
 //!
 //! A large deletion leaves a *range tombstone*. The same steps first *expand* these into deletions
 //! of single keys (`range_tombstones.rs`).
+//!
+//! The store's `overlay` collects the writes of a step until the flush. It also keeps `sum_bytes`,
+//! the size that the quota counts, from which the sweep subtracts all that it removes.
 
 use super::{
     Revision, StoreError,
@@ -71,8 +74,10 @@ impl SweepStep {
         let has_split_first_position =
             next.sub == 0 && next.main < compacted && self.changes[self.swept_count - 1].position == next;
         if has_split_first_position {
-            // That position would say that the revision is untouched. The one just before it tells
-            // `State::oldest` that the revision is not whole.
+            // Say that some changes at (8, 0) are removed, and others are left. `State::oldest`
+            // would take the position (8, 0) to mean that revision 8 is untouched. So the step
+            // records the position (7, `u32::MAX`) instead. That still comes before all changes
+            // that are left, and tells `State::oldest` that revision 8 is not whole.
             return Position { main: next.main - 1, sub: u32::MAX };
         }
         next
@@ -94,6 +99,8 @@ impl<K: Kv> Store<K> {
             return Ok(Sweep::Unfinished);
         }
 
+        // This is the first revision that the sweep does not visit: the one after the compacted
+        // revision, or an earlier one while history is retained.
         let end = self.sweep_end();
         assert!(
             end <= compacted + 1,
@@ -208,8 +215,11 @@ impl<K: Kv> Store<K> {
         // of its keys may pass such a gap, and its history then lacks the events of the lost keys.
         self.overlay.note_passed(|| expanded.clone());
         self.overlay.tombstones.shrink(next);
+        // The store counts its keys in blocks (`key_counts.rs`), which the deletion may have
+        // shrunk.
         self.counts.merge_small(&mut self.overlay, &expanded);
-        // The tombstone no longer hides the keys that a repair may find in a preserved store.
+        // A repair may find the deleted keys in a preserved store. The tombstone no longer hides
+        // them, so a record of the deletion has to keep them from coming back.
         self.overlay.record_deletion(&expanded, position.main);
         Ok(())
     }
@@ -248,6 +258,8 @@ impl<K: Kv> Store<K> {
             self.swept_versions += 1;
             self.overlay.account(&change.key, -deletion_bytes(&change.key));
         }
+        // A *milestone* is a copy of the change's pointer to the previous version, and goes with
+        // it.
         if change.milestone {
             self.overlay.remove(Space::Milestone, milestone_key(&change.key, change.position));
         }

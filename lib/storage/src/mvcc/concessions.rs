@@ -2,10 +2,11 @@
 //!
 //! A *gap* is a span in which entries may be missing. The last copy ([`Tolerance::LastCopy`]) lets
 //! a put or a deletion *pass* a gap, that is, change keys there as if none were missing. Lost keys
-//! then end without an event, so the history of that gap's keys is *broken* at this revision.
-//! Whoever follows the history has to learn that: to watches, standbys and backups it counts as
-//! compacted up to the next revision. The break is recorded as a gap in `Milestone`, the index into
-//! the history of each key. That gap cannot be closed before a compaction has passed the break.
+//! are then *given up*: they end without an event, so the history of that gap's keys is *broken* at
+//! this revision. Whoever follows the history has to learn that: to watches, standbys and backups
+//! it counts as compacted up to the next revision. The break is recorded as a gap in `Milestone`,
+//! the index into the history of each key. That gap cannot be closed before a compaction has passed
+//! the break.
 //!
 //! An operation may also supersede a version whose damaged value it has left *unread*, so that the
 //! history lacks it. It notes both kinds of concession in the overlay while it runs, and
@@ -67,8 +68,8 @@ impl<K: Kv> Store<K> {
         (!lost.is_empty() && !has_damaged_value && self.blocks == Blocks::Sound).then_some(lost)
     }
 
-    /// Whether a key is missing in a gap, and a deletion may have removed it. Its lease still lists
-    /// it then, because only the lost version could tell.
+    /// Whether a key is missing in a gap, and a deletion may have removed it. Its lease may still
+    /// list it then, because only the lost version could have told the deletion which lease it had.
     #[doc(hidden)]
     pub fn may_be_deleted_unseen(&self, key: &Bytes) -> bool {
         if !self.overlay.gaps.contains(Space::Current, key) {
@@ -103,8 +104,10 @@ impl<K: Kv> Store<K> {
     pub(super) fn revision_with_concessions(&self, revision: Revision) -> Result<Revision, StoreError> {
         let Some(passed) = self.overlay.concessions.passed.first() else { return Ok(revision) };
         let has_changes = revision > self.state.revision;
-        // If the operation has found no key to change, and no record says whether it found one the
-        // first time, it must fail. The span was passed, so its check yields the gap's error.
+        // An operation that has found no key to change may have been applied before the damage. It
+        // took a revision then only if it found one of the keys that are lost since. Without a
+        // record of that, either choice could be wrong, so it must fail. A passed span overlaps a
+        // gap, so this check always yields the gap's error.
         if !has_changes && self.overlay.first_outcome == FirstOutcome::Unknown {
             self.overlay.gaps.check(Space::Current, passed)?;
         }

@@ -200,7 +200,8 @@ impl<K: Kv> Store<K> {
         key: &Bytes,
         position: Position,
     ) -> Result<Option<CurrentVersion>, StoreError> {
-        // A version that is not kept needs no read of its value.
+        // The version is not kept if the change is swept at once, so its value need not be read.
+        // But a range tombstone may have deleted the key, and `expand_key` needs the whole entry.
         let needs_value = !self.state.is_swept(position) || !self.overlay.tombstones.is_empty();
         let head = if needs_value {
             self.overlay.newest_entry(key)?.map(Head::from)
@@ -220,7 +221,8 @@ impl<K: Kv> Store<K> {
         Ok(Some(current))
     }
 
-    /// Writes a change on top of the key's `previous` version.
+    /// Writes a change on top of the key's `previous` version. It also updates the key's attachment
+    /// to a lease, and the quota's sum (`account`).
     pub(super) fn write_change(&mut self, change: CopiedChange, previous: Option<CurrentVersion>) {
         let CopiedChange { key, position, version } = change;
         let overlay = &mut self.overlay;
@@ -238,16 +240,18 @@ impl<K: Kv> Store<K> {
 
         let previous_bytes = previous.as_ref().map_or(0, |previous| version_bytes(&key, &previous.decoded));
         overlay.account(&key, version.as_ref().map_or(0, |version| version_bytes(&key, version)));
-        // The sweep has passed this change, so only its result is kept.
+        // The change is below the compacted revision, and the sweep has passed it. So only its
+        // result is kept.
         if state.is_swept(position) {
             overlay.account(&key, -previous_bytes);
             overlay.change(Space::Current, key, version.map(|version| version.encode_current()));
             return;
         }
 
-        // The sweep leaves the changes at the compacted revision, but not the versions before it.
-        // So if it has passed this change, the previous version is kept only if it is of the same
-        // revision.
+        // Two cases are left. If the sweep has not reached the change, the previous version is
+        // kept. If it has passed the change, that is at the compacted revision. The sweep leaves
+        // such changes, but not the versions of earlier revisions that they supersede. So the
+        // previous version is then kept only if it is of the same revision.
         let pointer = match previous {
             Some(CurrentVersion { decoded, entry })
                 if position >= state.swept || decoded.position.main == position.main =>

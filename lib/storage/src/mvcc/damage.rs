@@ -13,12 +13,17 @@
 //! # Operations
 //! An operation that meets damage fails with [`StoreError::is_damage`] and has changed nothing, not
 //! even the applied index. Its owner repairs the store (`repair.rs`) and applies it again. If no
-//! copy is to be had, the owner chooses a [`Tolerance`].
+//! copy is to be had, the owner chooses a [`Tolerance`]. The usual attempt is *strict*. A *lenient*
+//! one goes on if it can have the same effect without the damaged data, such as a put that leaves
+//! the old value *unread*.
 //!
 //! # Excisions and originals
 //! A gap begins with an *excision*, in which the engine cuts lost blocks out of its tables. It may
 //! keep its former content as an *original*, because a read error may pass. For the same reason, an
 //! operation that would supersede an unreadable value waits until an original has that value.
+//!
+//! A repair takes lost keys back from the originals. The store keeps *records of deletions* within
+//! gaps, so that this brings back no key that was deleted since (`deletions.rs`).
 
 use bytes::Bytes;
 
@@ -135,7 +140,8 @@ impl<K: Kv> Store<K> {
             return Ok(true);
         }
 
-        // Without a gap, the newest original may have been released already.
+        // The newest original may have the wanted value already. But it counts only while a gap in
+        // `Past` makes the store keep it. Without a gap, `review_originals` may have released it.
         let has_gap = self.overlay.gaps.of(Space::Past).next().is_some();
         let is_kept = has_gap && self.kept_through(wanted).is_some();
         self.overlay.kept_values.failed_at = None;
@@ -154,10 +160,13 @@ impl<K: Kv> Store<K> {
         Ok(true)
     }
 
-    /// Checks that a lenient operation has left out only values whose damage was known before it.
-    /// No peer has been asked for any others, because the strict attempt before it ended at the
-    /// first damaged value. Once the record of damaged values is full, no peer could be asked, and
-    /// the check passes.
+    /// Checks that a lenient operation has left only values unread whose damage was known before
+    /// it.
+    ///
+    /// A value may stay unread only after the peers have been asked for it, and they are asked only
+    /// for recorded values. The strict attempt has ended at its first damaged value, so the lenient
+    /// one can meet further ones that are not recorded. Once the record of damaged values is full,
+    /// no peer could be asked for those, and the check passes.
     ///
     /// # Errors
     /// The damage. The next [`Store::review_damage`] reports all of these values as new.
@@ -205,7 +214,8 @@ impl<K: Kv> Store<K> {
         let compacted = revisions(0, self.state.compacted);
         let held = Span { end: None, ..revisions(self.sweep_end(), self.sweep_end()) };
         let is_compacted = |gap: &Gap| gap.space == Space::Log && compacted.covers(&gap.span);
-        // A *break* is a gap that records that lost keys were given up (`concessions.rs`).
+        // A *break* is a gap that records that the last copy has changed keys while some of them
+        // may have been missing. Only a compaction up to `until` ends it (`concessions.rs`).
         let is_break = |gap: &Gap| gap.space == Space::Milestone && gap.until > self.state.compacted;
         let has_only_gaps = values.is_empty() && !gaps.is_empty();
         Damage {
@@ -368,12 +378,14 @@ impl<K: Kv> Store<K> {
 fn gap_span(space: Space, lost: Span, revision: Revision) -> Span {
     if matches!(space, Space::Log | Space::Past) {
         // The gap ends at the present revision, because the future is not lost. It has whole
-        // revisions, because members may have different keys of `Log` for one.
+        // revisions, because members may have different keys of `Log` for one. The end that
+        // `revisions` takes is exclusive.
         let last = lost.end.map_or(revision, |end| revision_of(&end).min(revision));
         revisions(revision_of(&lost.start), last + 1)
     } else {
-        // The gap begins at the lowest possible key or later. No key is empty, and no deletion
-        // would close a gap before the first one.
+        // The gap begins at the lowest possible key, the byte 0, or later. No key is empty, so no
+        // deletion covers anything before that one. A part of the gap there would stay open even
+        // after a deletion of all keys.
         Span { start: lost.start.max(Bytes::from_static(&[0])), ..lost }
     }
 }

@@ -2,9 +2,18 @@
 //! repair restores such keys from an original, an earlier state of the store that was set aside
 //! (`repair_originals.rs`). The records keep it from bringing back a key that was deleted since.
 //!
-//! A deletion usually closes its part of a gap too, but that is not enough: it may not divide a gap
-//! once there are too many. The records are in `Meta`. Each excision of lost blocks begins a new
-//! list, and leaves the old one in the original that it sets aside. These are the keys and values:
+//! A deletion usually closes its part of a gap too, so that no repair looks there. But that is not
+//! enough. Closing the middle of a gap divides it in two, and once there are too many gaps, such a
+//! gap stays whole.
+//!
+//! A record comes after its original was set aside, so it usually applies to any version there. The
+//! exception is a range tombstone, a large deletion whose keys are removed later. Keys may have
+//! been written between the deletion and its record, so that record names the deletion's
+//! revision.
+//!
+//! The records are in `Meta`. Each time that the engine cuts out lost blocks, it sets an original
+//! aside. The old list of records stays in that, and a new list begins. These are the keys and
+//! values:
 //!
 //! ```text
 //! 8 · 0 · key                 → nothing

@@ -155,6 +155,8 @@ impl<S: Reader> View<S> {
                 previous = change.position;
                 if place_in(spans, &change.key).is_some() {
                     let Position { main, sub } = change.position;
+                    // What a change at the oldest revision has replaced is older than the retained
+                    // history, so its event has no previous version.
                     let event = self.event(change, prev_kv && main > oldest)?;
                     bytes += event_bytes(&event) + EVENT_OVERHEAD;
                     page.events.push((sub, event));
@@ -168,8 +170,10 @@ impl<S: Reader> View<S> {
 /// The cursor of a page that ends before `change`. `previous` is the position of the last change
 /// that was read.
 ///
-/// The next page may come from another store. A copy may have the user key of a deletion in its log
-/// key where its source has not. So the cursor has a whole log key only if nothing less will do.
+/// The next page may come from another store, in which the log key of a deletion may differ: a
+/// store that has copied the change may have appended the user key where its source has not.
+/// Positions are equal in all stores. So the cursor has a whole log key only if nothing less will
+/// do.
 fn cursor_before(change: LoggedChange, previous: Position) -> EventCursor {
     let revision = change.position.main;
     if revision > previous.main {

@@ -10,14 +10,17 @@
 //! order, and later ones see the changes of earlier ones.
 //!
 //! A change replaces the key's entry in `Current`, and adds an entry to `Log` with a pointer to the
-//! previous version (`versions.rs`, `record.rs`).
+//! previous version (`versions.rs`, `record.rs`). If `Log` lacks that version, it moves to `Past`.
 //!
-//! In a damaged store, the [`Tolerance`] may let an operation go on without data. It may supersede
-//! a version whose value is *unread*, and the last copy may *pass* a gap, that is, change keys
-//! there as if none were missing. The operation notes this in its *concessions*, which the store
-//! settles afterwards (`concessions.rs`). An `incomplete` answer then becomes an error, although
-//! the change is made. Tolerances are compared by their order, which is
-//! `Strict < Lenient < LastCopy < Refusing`.
+//! In a damaged store, the [`Tolerance`] may let an operation go on without data. Tolerances are
+//! compared by their order, which is `Strict < Lenient < LastCopy < Refusing`.
+//! - From `Lenient` on, it may supersede a version whose damaged value it has left *unread*.
+//! - From `LastCopy` on, it may *pass* a gap, a span in which keys may be missing. It then changes
+//!   keys there as if none were missing. Reads within `without_guesses` still fail in a gap.
+//!
+//! The operation notes both in its *concessions*, which the store settles afterwards
+//! (`concessions.rs`). If the answer lacks data that the client has asked for, it is noted as
+//! `incomplete`. The client then gets an error, although the change is made.
 
 use std::{
     cmp::Ordering,
@@ -270,6 +273,8 @@ impl<'a, K: Reader> Execution<'a, K> {
             range(&self.overlay.live(), Window { gaps: Some(&self.overlay.gaps), ..window }, request);
         self.overlay.tolerance = tolerance;
         match response.map_err(|error| as_damage(error, &self.overlay.gaps)) {
+            // The writes of the transaction do not depend on this read, so they may go on. The
+            // empty response is only a placeholder in an incomplete answer.
             Err(error) if error.is_damage() && tolerance > Tolerance::Strict => {
                 self.overlay.concessions.incomplete = Some(error);
                 Ok(RangeResponse::default())
@@ -335,6 +340,8 @@ impl<'a, K: Reader> Execution<'a, K> {
         if self.overlay.tolerance < Tolerance::LastCopy {
             return Ok(());
         }
+        // The caller's read has taken a key in a gap for absent. This second read tells the two
+        // cases apart: it fails in a gap, and succeeds if the key really does not exist.
         let Err(error) = self.overlay.without_guesses(|overlay| overlay.newest_head(key)) else {
             return Ok(());
         };

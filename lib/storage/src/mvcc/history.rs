@@ -97,7 +97,8 @@ impl<S: Reader> View<S> {
         if from < compacted {
             return Err(StoreError::Compacted { requested: from, compacted });
         }
-        // History counts as compacted, too, where lost keys have ended without an event.
+        // A damaged store may have given up lost keys, which then end without an event. A watcher
+        // from before that would never learn of their end, so it gets `Compacted` too.
         self.check_unbroken(spans, from)?;
 
         // The log has the deletions of a range tombstone once all of it is expanded.

@@ -5,10 +5,15 @@
 //! would have written had it applied them itself. The content grows beside the present one, which
 //! [`Store::install`] then replaces, as with a snapshot of another replica.
 //!
-//! The other database may have compacted its history. Of the revisions before the compacted one it
-//! has only versions that were there at the compacted one, so that their keys begin with a later
-//! version than the first. Here they are only in `Current`, the space of newest versions, as if the
-//! sweep had removed their changes from `Log`.
+//! The store keeps the newest version of each key in the space `Current`, and each change in `Log`,
+//! with a *pointer* to the version before it. The *position* of a change is its revision (`main`),
+//! and its number within that (`sub`). Deletions and some puts also get a *milestone*, which
+//! shortens the search for old versions.
+//!
+//! The other database may have compacted its history. Of the revisions before the compacted one, it
+//! then has only the versions that still existed at the compacted one. So the first change that
+//! comes for a key may be, say, its fifth version. Such versions are written only to `Current`, as
+//! if the sweep had removed their changes from `Log`.
 //!
 //! A change *at* the compacted revision can be watched, but the version before it is gone. It gets
 //! a pointer to a position that no change has, which no reader follows and no sweep finds.
@@ -159,6 +164,8 @@ impl<K: Kv> Importer<InPlace<K>> {
         self.put_state(revision, applied_index)?;
         self.flush_with_progress()?;
         let mut store = Store::open(self.overlay.engine.0)?;
+        // The progress was just written to the engine. Its removal waits in the store's write
+        // buffer until that first flush.
         store.overlay.remove(Space::Meta, PROGRESS_KEY);
         Ok(store)
     }
@@ -172,6 +179,8 @@ impl<T: Staging> Importer<T> {
             state: State {
                 revision: compacted.max(1),
                 compacted,
+                // A sweep ends just after the compacted revision. It counts as finished, because
+                // the import leaves out the compacted history.
                 swept: Position { main: compacted + 1, sub: 0 },
                 ..State::default()
             },

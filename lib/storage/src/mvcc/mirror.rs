@@ -67,6 +67,7 @@ impl<K: Kv> Store<K> {
             self.overlay.account(&kv.key, -version_bytes(&kv.key, &dropped));
         }
         if !deleted || kv.mod_revision == state.compacted {
+            // This serves puts too: a version counts as much as a deletion, plus its value.
             self.overlay.account(&kv.key, deletion_bytes(&kv.key) + kv.value.len() as i64);
         }
         Ok(())

@@ -14,9 +14,10 @@
 //! each pointer, to close the gaps in `Past` and `Milestone`.
 //!
 //! # Problem
-//! Equal stores have different entries in their engines: they have swept, expanded and copied to
-//! different points, and are at different revisions. So a store cannot copy a peer's block. It asks
-//! for facts that are the same everywhere, and makes its own entries from them.
+//! Equal stores have different entries in their engines: their sweeps, their large deletions and
+//! their copies have got to different points, and they are at different revisions. So a store
+//! cannot copy a peer's block. It asks for facts that are the same everywhere, and makes its own
+//! entries from them.
 //!
 //! | damage | the question | what is made of the answer |
 //! |---|---|---|
@@ -41,10 +42,13 @@
 //!
 //! # Compacted history
 //! What a hold keeps for a backup, a standby or a copy is repaired like any other history
-//! (`retention.rs`). If it has a hole that nobody can fill, it is given up until the end of the
-//! hole: its holder needs a snapshot then, which a damaged store does not give. Other compacted
-//! changes are not fetched. A gap among them becomes one in `Past` when the sweep has passed it,
-//! because from then on only pointers lead there.
+//! (`retention.rs`). If it has a hole that nobody can fill, the holder cannot get past that, and
+//! needs a snapshot instead. But a store gives no snapshot while it has a gap. So it *gives up* its
+//! history until the end of the hole: it records that revision as its *base*, below which it offers
+//! no history. The sweep may then pass the hole in spite of the hold.
+//!
+//! Other compacted changes are not fetched. A gap among them becomes one in `Past` when the sweep
+//! has passed it, because from then on only pointers lead there.
 
 use bytes::Bytes;
 
@@ -142,6 +146,8 @@ impl<K: Kv> Store<K> {
     #[doc(hidden)]
     pub fn repair_alone(&mut self) -> Result<(), StoreError> {
         self.review_damage()?;
+        // Without a peer, only the originals can supply lost data. The store releases them when
+        // they have nothing left to supply.
         while self.overlay.has_originals {
             match self.repair_step(&[Span::ALL]) {
                 Ok(RepairStep::Idle) => break,
@@ -256,8 +262,9 @@ impl<K: Kv> Store<K> {
     }
 
     /// Records that pointers into a span of revisions may lead to nothing. The walk that follows
-    /// all pointers (`repair_walk.rs`) begins anew, even if it was postponed. It may have passed
-    /// these pointers already, or have been in vain because of the changes that are now given up.
+    /// all pointers (`repair_walk.rs`) begins anew, because it may have passed these pointers
+    /// already. A postponed walk is due again too: it may have failed only because of a gap in
+    /// `Log`, and the new gap may take the place of that one.
     pub(super) fn add_past_gap(&mut self, span: Span) {
         self.overlay.gaps.add(Space::Past, span, 0);
         self.repair.walk = None;

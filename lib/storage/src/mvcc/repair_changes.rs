@@ -11,7 +11,9 @@
 //! to `m`, the next question is about 61 to 80 of these keys. The other keys begin at 50 again.
 //!
 //! Only the history that the store keeps is fetched: from the compacted revision on, or from an
-//! earlier one if a *hold* retains that (`retention.rs`).
+//! earlier one if a *hold* retains that (`retention.rs`). Older history may keep a hole. The store
+//! then *gives it up* by recording a *base*: a revision below which it offers no history to
+//! anybody, whatever the holds ask for.
 
 use bytes::Bytes;
 
@@ -30,6 +32,9 @@ use crate::kv::{Kv, Reader as _, Space, Span};
 impl<K: Kv> Store<K> {
     /// Asks for the changes of the next gap in `Log`, or closes a part that needs none. Returns
     /// whether there was such work. `held` has the spans of this store's keys.
+    ///
+    /// Each call also updates `given_up_below`, by which the sweep may pass a gap below the base in
+    /// spite of a hold.
     pub(super) fn ask_for_changes(&mut self, held: &[Span]) -> Result<bool, StoreError> {
         let has_gap = self.overlay.gaps.of(Space::Log).next().is_some();
         self.repair.given_up_below = if has_gap { self.base_of_all()? } else { 0 };
@@ -53,7 +58,9 @@ impl<K: Kv> Store<K> {
         }
 
         let changes = gap.span.intersection(&kept);
-        // A peer has the pointers of all changes after its oldest revision.
+        // A peer is sure to have the pointers only of the changes after its oldest revision. So for
+        // changes from revision 50 on, its history must reach back to 49. But it need not reach
+        // below `from`, because this store does not keep that history either.
         let oldest_needed = from.max(revision_of(&changes.start) - 1);
         let fill = match self.repair.fill.take() {
             Some(begun) if begun.changes == changes => Fill { gap: gap.clone(), from, ..begun },
@@ -86,8 +93,9 @@ impl<K: Kv> Store<K> {
         if span.is_empty() { None } else { Some(span) }
     }
 
-    /// Takes the answer about the `changes` of some `keys`. It may cover only the beginning of
-    /// either. Returns whether it covers anything.
+    /// Takes the answer about the `changes` of some `keys`: gives up the history that is no longer
+    /// kept, writes the missing changes, and advances the fill. The answer may cover only the
+    /// beginning of either span. Returns whether it covers anything.
     pub(super) fn take_changes(
         &mut self,
         changes: &Span,
@@ -97,11 +105,14 @@ impl<K: Kv> Store<K> {
         let Some(changes) = answer.covered(changes) else { return Ok(false) };
         let Some(answered) = answer.covered_keys(keys) else { return Ok(false) };
 
-        // A compaction, or a change of the holds, may have come since the question.
+        // Since the question, a compaction or a change of the holds may have moved the start of the
+        // kept history. Only the changes that were kept then and are still kept now are restored.
         let from = self.kept_from()?.max(self.repair.fill.as_ref().map_or(0, |fill| fill.from));
-        // The history before `from` may keep a hole, so the store records that it has none there.
-        // That history must not be copied from here, and must not be filled later: the pointers
-        // into it are chosen now.
+        // So a hole may stay before `from`, and `from` becomes the base. That has two effects.
+        // First, no other store copies the incomplete history from here. Second, no later step
+        // fills the hole. That matters because `restore_change` chooses each pointer by what `Log`
+        // has now: for a version in the hole it points to `Past`, while a later fill could put that
+        // version into `Log`.
         self.record_base(&Span::ALL, from)?;
         for (change, previous) in answer.changes {
             if change.position.main >= from && answered.contains(&change.key) {
@@ -144,6 +155,7 @@ impl<K: Kv> Store<K> {
             Some(version) => {
                 LoggedChange::encode_put(&mut self.overlay.arena, pointer, &key, &version).logged
             }
+            // A deletion must have a pointer, so a placeholder stands in for a missing one.
             None => (expanded, LoggedChange::encode_delete(pointer.unwrap_or(COMPACTED_VERSION), &[])),
         };
         self.overlay.put(Space::Log, log_key.clone(), entry.clone());

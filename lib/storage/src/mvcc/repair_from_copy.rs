@@ -242,7 +242,10 @@ impl<K: Kv> Store<K> {
 
         let fate = |version: Version| {
             let is_unconfirmed = (version.position.sub & UNKNOWN_SUB_REVISION) != 0;
-            // The next put would point to a change at this position, which `Log` does not have.
+            // A later put of the key may point to this version in `Log`, by its position. But `Log`
+            // has no change at an unconfirmed position, so the key must stay lost. If the sweep has
+            // passed the position, there is no such danger: that put then moves the version to
+            // `Past`, and points there.
             let is_misplaced = is_unconfirmed && !self.state.is_swept(version.position);
             if is_misplaced { Fate::Unknown } else { Fate::Has(version) }
         };

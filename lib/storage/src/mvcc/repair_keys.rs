@@ -4,7 +4,8 @@
 //! A gap in `Current`, the space of newest versions, is a span in which keys may be missing. They
 //! are taken from the *originals*, the store's own preserved states, or else asked of a peer. A gap
 //! in `LeaseKey` needs neither, because each version names its lease. `held` always has the spans
-//! of keys that this store holds.
+//! of keys that this store holds. A gap that cannot be repaired yet is *postponed* until a retry,
+//! and every other gap is *due*.
 //!
 //! A *range tombstone* is a large deletion whose keys stay in `Current` until it is *expanded* into
 //! single deletions (`range_tombstones.rs`). So the keys that it hides have to be restored too,
@@ -80,6 +81,8 @@ impl<K: Kv> Store<K> {
             }
         }
 
+        // A gap without any held key was closed above, since that divides nothing. So this one has
+        // some.
         let own = held.iter().find(|span| span.overlaps(&gap.span)).expect("a foreign gap is closed");
         // The question is about the beginning of the gap, `span`. `known` has the fingerprints of
         // the versions that this store still has there.
@@ -162,7 +165,8 @@ impl<K: Kv> Store<K> {
         self.detach_absent_keys(span)?;
         for (at, unknown) in deletions {
             self.overlay.gaps.add(Space::Log, revisions(at, at + 1), 0);
-            // A read of the time before the deletion would take these keys for absent.
+            // A read of the time before the deletion would take these keys for absent. So the store
+            // records that they have no history below the compacted revision (`retention.rs`).
             self.record_base(&unknown, self.state.compacted)?;
         }
         Ok(())
@@ -196,6 +200,8 @@ impl<K: Kv> Store<K> {
         // The postponed gaps of attachments and of history may have waited for these keys, so they
         // are due again.
         self.repair.postponed.retain(|gap| gap.space == Space::Current);
+        // The search for *orphans* may have waited too. These are compacted versions that the sweep
+        // has left, because the changes that pointed to them were lost.
         self.walk_again_for_orphans();
     }
 

@@ -324,7 +324,8 @@ impl<S: Reader> View<S> {
                 }
                 let mut answer =
                     self.find_changes(within.clone(), keys.clone(), &known.iter().copied().collect());
-                // The original may end before the question does, and the answer must say so.
+                // `next` is `None` if all of `within` was read, and the asker would take that for
+                // all of `changes`. But the original may end earlier, so the answer names that end.
                 answer.next = answer.next.or(within.end);
                 answer.covered(changes).is_some().then_some(answer)
             }
@@ -453,7 +454,9 @@ impl<S: Reader> View<S> {
             if keys.contains(key) && !known.contains(&fingerprint(key, position)) {
                 let version = match (change.deleted, &change.version) {
                     (true, _) => None,
-                    // `Log` does not keep a key's first version, so the asker needs no value.
+                    // This put has created its key, and `Log` keeps no version for such a put. The
+                    // asker rebuilds only its `Log` from this answer, so it needs no value. A
+                    // `HeadReader` leaves large values unread.
                     (false, None) => Some(written_version(&HeadReader(&self.snapshot), &change)?),
                     (false, Some(_)) => Some(written_version(&self.snapshot, &change)?),
                 };

@@ -39,8 +39,9 @@ pub(super) struct Repair {
     pub postponed: Vec<Gap>,
     /// The compacted revision when they were last tried. A compaction may end their damage.
     pub retried_at: Revision,
-    /// While `Log` has a gap, the revision below which the store gives no history to anybody. No
-    /// hold keeps the sweep from passing that part of the gap.
+    /// While `Log` has a gap, the revision below which the store has given up its history, and so
+    /// offers it to nobody; otherwise 0. No hold keeps the sweep from passing the part of the gap
+    /// that lies below it.
     pub given_up_below: Revision,
     /// The work on a gap in `Log`, if it has begun (`repair_changes.rs`).
     pub fill: Option<Fill>,
@@ -114,9 +115,11 @@ pub(super) struct WalkQuestion {
 }
 
 impl Repair {
-    /// Notes the spans that the store holds. If they have changed, all gaps are tried again, which
-    /// closes those of keys that were dropped. An operation must not pass such a gap: that would
-    /// break a history which other stores have whole.
+    /// Notes the spans that the store holds. If they have changed, the open question and the fill
+    /// are dropped, and all gaps are tried again. That closes the gaps among keys that the store no
+    /// longer holds. If such a gap stayed, an operation might change keys in it as if none were
+    /// missing. The store would then record their history as broken, although other stores have it
+    /// whole.
     pub fn hold(&mut self, held: &[Span]) {
         if self.held == held {
             return;
@@ -138,7 +141,8 @@ impl Repair {
         self.recheck_values();
     }
 
-    /// Goes on after a value that was tried in vain, unless that could skip one that is new.
+    /// Lets the round go on after a value that was tried in vain. It does nothing if new values
+    /// have been found since the question: they may sort before this one, and would be skipped.
     pub fn pass_value(&mut self, value: Option<(Space, Bytes)>) {
         if !self.has_new_values {
             // The round never goes back. `None` is its start, and sorts before every value.

@@ -13,7 +13,8 @@
 //! A compacted version is a special case. The sweep finds it only through the pointer in the change
 //! that superseded it. If that change was lost, the version stays for ever, and no peer has it any
 //! more. It is then removed, instead of repaired. If its read error may pass, a *search* of `Log`
-//! first makes sure that no pointer leads to it.
+//! first makes sure that no pointer leads to it. Such a removal is called *giving up* the version.
+//! It records a *gap*, a span in which entries may be missing.
 
 use std::ops::Bound;
 
@@ -81,7 +82,8 @@ impl<K: Kv> Store<K> {
     /// whether a pointer still leads there.
     fn review_unanswered(&mut self) -> Result<(), StoreError> {
         let swept_below = self.state.compacted.min(self.state.swept.main);
-        // The search begins at the first key of that revision in `Log`.
+        // The sweep has passed all changes before that revision, so only a later change can still
+        // need an older version. The search therefore begins at that revision's first key in `Log`.
         let next = revisions(swept_below, swept_below).start;
         let mut search = PointerSearch { next, ..PointerSearch::default() };
 
@@ -91,6 +93,8 @@ impl<K: Kv> Store<K> {
             }
             match self.overlay.engine.get(space, &key) {
                 Err(error) if error.may_pass() => {
+                    // No pointer leads to the newest version of a key, so the search would take
+                    // that for unused.
                     if !self.may_be_newest_version(space, &key)? {
                         search.unused.insert((space, key));
                     }
@@ -136,7 +140,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Goes on with the list of damaged values: drops those that are no longer damaged, and asks
-    /// for the others. Returns whether there was any work.
+    /// for the others. It first reviews the values that nobody has supplied, and asks nothing while
+    /// a search is under way. Returns whether there was any work.
     pub(super) fn check_values(&mut self) -> Result<bool, StoreError> {
         self.review_unanswered()?;
         if self.repair.search.is_some() {
@@ -255,7 +260,9 @@ impl<K: Kv> Store<K> {
         if self.overlay.get_head(wanted.space, &at)?.is_some() {
             return Ok(());
         }
-        // A change that only a pointer leads to needs no pointer of its own, so it gets a stand-in.
+        // The entry is needed only for its version, and the answer does not say where its own
+        // pointer led. But `encode_put` puts the version into the entry for `Log` only if there is
+        // a pointer. So it gets the stand-in for a previous version that is compacted.
         let put =
             LoggedChange::encode_put(&mut self.overlay.arena, Some(COMPACTED_VERSION), &wanted.key, version);
         // An entry of `Past` is encoded like one of `Current`.

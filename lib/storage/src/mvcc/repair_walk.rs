@@ -10,10 +10,15 @@
 //! from the revision `walk.restores_from` on. The keys of `Log` and `Past` are *positions*: a
 //! revision (`main`), and the number of a change within it.
 //!
-//! The walk follows the pointer of every change that is not compacted, or that a hold keeps. At its
-//! end it removes the *orphans* of `Log`: compacted versions that the sweep has left, because the
-//! changes that superseded them were lost. The quota would count them for ever. Orphans in `Past`
-//! stay, because they have no key by which to judge them. The quota does not count those.
+//! The walk follows the pointer of every change that is not compacted, or that a *hold* keeps from
+//! the sweep, as for a backup. At its end it removes the *orphans* of `Log`. The sweep finds an old
+//! version through the pointer of the change that superseded it, so it leaves that version behind
+//! if the change was lost. The quota would count such orphans for ever. Orphans in `Past` stay,
+//! because they have no key by which to judge them. The quota does not count those.
+//!
+//! Lost keys are *given up* when a put or a deletion goes ahead without them. They then end without
+//! an event, so the history before that point can never be whole again. The store records this as a
+//! gap in `Milestone`, whose `until` is the first revision after the break (`concessions.rs`).
 
 use bytes::Bytes;
 
@@ -87,6 +92,7 @@ impl<K: Kv> Store<K> {
     /// Follows the pointers of the walk's next changes, without advancing the walk.
     fn follow_next_pointers(&mut self, walk: &Walk, held: &[Span]) -> Result<WalkStep, StoreError> {
         let compacted = self.state.compacted;
+        // The span is empty, and serves only for its start: the first key of that revision.
         let first_key = revisions(walk.restores_from, walk.restores_from).start;
         let rest = Span { start: walk.next.clone().max(first_key), end: None };
         let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
@@ -106,7 +112,9 @@ impl<K: Kv> Store<K> {
             // history is whole from 9 on. If that version is from 9 too, it is whole from 10 on.
             let whole_from = change.position.main.max(version.position.main + 1);
             if whole_from <= compacted {
-                // `None` is less than any `Some`.
+                // Only history that a hold keeps needs this version, and the store can drop that if
+                // no peer answers. From the highest `whole_from` on, none of these versions is
+                // needed. In this maximum, `None` is less than any `Some`.
                 whole_without_answer_from = whole_without_answer_from.max(Some(whole_from));
             }
             wanted.push(version);
@@ -146,12 +154,14 @@ impl<K: Kv> Store<K> {
 
     /// Removes the next orphans, and closes the walk's gaps after the last one.
     fn end_walk(&mut self, mut walk: Walk, held: &[Span]) -> Result<(), StoreError> {
-        // The walk has restored nothing that only earlier history needs, so no hold can use that.
+        // The walk has not restored the versions that only history before `restores_from` needs. So
+        // that revision becomes the *base* of all keys: they count as having no history below it,
+        // even for a later hold.
         self.record_base(&Span::ALL, walk.restores_from)?;
 
-        // Orphans are judged by the versions at `restores_from`, which other gaps may hide. Those
-        // would also put off the new count of the store's size, which has to follow the removal. So
-        // while there are such gaps, the orphans stay for a later walk.
+        // While there are other gaps, the orphans stay for a later walk, for two reasons. Orphans
+        // are judged by the versions at `restores_from`, which those gaps may hide. And the store
+        // has to count its size anew after the removal, which those gaps would put off.
         let is_other = |gap: &Gap| gap.space != Space::LeaseKey && !walk.gaps.contains(gap);
         self.repair.has_orphans = self.overlay.gaps.iter().any(is_other);
         if !self.repair.has_orphans {
@@ -169,7 +179,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Begins another walk when the last missing key is back, if a walk has left orphans for that.
-    /// Any other gap ends with a walk by itself.
+    /// A walk runs only for a gap, so this adds one in `Past`. Only the gaps of `Current` need this
+    /// call: the repair of any other gap that holds orphans back ends with a walk by itself.
     pub(super) fn walk_again_for_orphans(&mut self) {
         if self.repair.has_orphans && self.overlay.gaps.of(Space::Current).next().is_none() {
             self.add_past_gap(revisions(0, self.state.compacted));

@@ -41,6 +41,7 @@ impl<K: Kv> Store<K> {
     /// Whether a hold keeps compacted versions. [`Store::compact_step`] is then done early, and has
     /// more to do once the hold is raised or released.
     pub fn is_sweep_held(&self) -> bool {
+        // Unless a hold stops it, the sweep ends one revision after the compacted one.
         self.sweep_end() <= self.state.compacted
     }
 
@@ -64,10 +65,11 @@ impl<K: Kv> Store<K> {
     }
 
     /// The first revision that the sweep must not visit. It is the one after the compacted
-    /// revision, unless a hold stops the sweep earlier.
+    /// revision, unless a hold stops the sweep earlier. The sweep visits the changes at the
+    /// compacted revision too, to remove the versions that they have superseded.
     pub(super) fn sweep_end(&self) -> Revision {
-        // A hold keeps nothing below this revision. One that is swept in part is of no use to
-        // anybody, and neither is history that a repair has given up.
+        // A hold keeps nothing below `oldest_usable`. A revision that is swept in part is of no use
+        // to anybody, and neither is history that a repair has given up as lost.
         let oldest_usable = self.state.oldest().max(self.repair.given_up_below);
         let hold = self.sweep_holds.values().min().map(|hold| oldest_usable.max(*hold));
         match hold {

@@ -10,7 +10,8 @@
 //!
 //! The space `Current` has the newest version of each key. `Log` has the changes, each with a
 //! pointer to the previous version. A change's *position* is its revision, `main`, and its place
-//! within that. A *gap* is a span in which entries may be missing.
+//! within that. A *gap* is a span in which entries may be missing. A lost key is *given up* when an
+//! operation replaces or deletes it without having read it. No event shows the end of such a key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -147,7 +148,10 @@ impl<S: Reader> View<S> {
         let state = &mut target.store.state;
         state.applied_index = self.state.applied_index;
         state.compacted = compacted;
+        // If even the newest revision is not whole, `compacted` is the one after it. The store's
+        // revision must not be below that.
         state.revision = self.state.revision.max(compacted);
+        // The new store has nothing to sweep, so its sweep stands just after `compacted`.
         state.swept = Position { main: compacted + 1, sub: 0 };
 
         self.salvage_history(&mut target, compacted, &lost)?;
@@ -186,12 +190,12 @@ impl<S: Reader> View<S> {
             if lost.contains(&change.key) {
                 continue;
             }
-            // A version from before that revision is needed if the key still had it there. It is
-            // written just before the change that supersedes it.
-            let is_base = |at: Position| at.main < compacted && change.position.main > compacted;
+            // A read at `compacted` sees an older version if only a later revision supersedes it.
+            // Such a version is needed too, and is written just before the change that does so.
+            let is_still_readable = |at: Position| at.main < compacted && change.position.main > compacted;
             if let Some(pointer) = change.previous
                 && pointer != COMPACTED_VERSION
-                && is_base(pointer.position)
+                && is_still_readable(pointer.position)
             {
                 target.add(&change.key, pointer.position, Some(superseded_version(reader, pointer)?))?;
             }
@@ -238,7 +242,9 @@ impl<S: Reader> View<S> {
 
         let mut keys = BTreeSet::new();
         for (key, main) in last_puts {
-            // The deletion of a lost key leaves no event. Then only history is missing.
+            // The history shows no change after this unreadable put. If the key is absent all the
+            // same, a later revision has given it up. Then no key is lost, and it is enough that
+            // the history begins after the put.
             let is_deleted = main < self.state.revision
                 && matches!(self.snapshot.get_head(Space::Current, &key), Ok(None));
             if is_deleted {
@@ -265,13 +271,16 @@ impl<S: Reader> View<S> {
             let was_lost = last_puts.remove(&change.key).is_some();
             if let Some(pointer) = change.previous.filter(|pointer| *pointer != COMPACTED_VERSION) {
                 if if_sound(superseded_version(reader, pointer))?.is_none() {
-                    // Changes at the compacted revision need no previous versions, except for those
-                    // of the same revision. In that case the history begins one later.
+                    // The superseded version is lost. A history that begins at `main` does not need
+                    // it, because no read can see it there. But if revision `main` has written it
+                    // too, its put would be a part of that history, which must then begin later.
                     let is_same_revision = pointer.position.main == main;
                     whole_from = whole_from.max(if is_same_revision { main + 1 } else { main });
                 }
             } else if was_lost {
-                // The key was given up, and then created again.
+                // This change has no previous version, although the key had an unreadable one. So
+                // the key was given up, and is created again here. The history begins after this
+                // revision, or with it if it is the newest.
                 whole_from = whole_from.max((main + 1).min(self.state.revision));
             }
             if !change.deleted && if_sound(any_copy(reader, &change))?.is_none() {

@@ -82,8 +82,8 @@ pub struct Store<K> {
     pub(super) sweep_from: Option<Bytes>,
     /// The revision at which each holder stops the sweep, by the holder's name.
     pub(super) sweep_holds: BTreeMap<&'static str, Revision>,
-    /// The compacted revision before the last compaction. The sweep visits its changes twice, and
-    /// uses this to count each removed version once.
+    /// The compacted revision before the last compaction. The sweep visits the changes of that
+    /// revision twice (see `raise_compacted`), and uses this to count each removed version once.
     pub(super) formerly_compacted: Revision,
     /// The number of versions and deletions that the sweep has removed since it was last taken.
     pub(super) swept_versions: u64,
@@ -299,8 +299,9 @@ impl<K: Kv> Store<K> {
         };
         // Only an operation that may fail after its first change needs an undo log. The others read
         // everything before they change anything. The exception is a put that expands its key from
-        // a range tombstone, and is then refused. That expansion may stay only if it has read the
-        // value, which a tolerance above `Strict` does not ensure.
+        // a range tombstone, and is then refused. Without an undo log, that expansion stays. This
+        // is harmless if it has read the key's value. But above `Strict` it may have left a damaged
+        // value unread, and a refused operation records no such concession.
         let is_compound = matches!(operation, Operation::Txn(_) | Operation::LeaseRevoke { .. });
         let needs_undo_log = range.is_some() || is_compound || self.overlay.tolerance > Tolerance::Strict;
         self.overlay.begin(needs_undo_log);
@@ -409,7 +410,8 @@ impl<K: Kv> Store<K> {
         }
 
         // The size that a quota counts lacks the entries that were restored. So it is counted anew
-        // when the last gap is closed, whatever has closed it.
+        // when the last gap is closed, whatever has closed it. The stored size is removed, even if
+        // it was put just above. The count begins below, once the engine has the batch.
         let is_whole_again = self.overlay.gaps.is_empty() && !self.flushed_gaps.is_empty();
         if is_whole_again {
             self.discard_stored_size();
@@ -654,8 +656,8 @@ impl<K: Kv> Store<K> {
         self.formerly_compacted = compacted;
         self.begin_sweep();
         self.sweep_from = None;
-        // The sweep kept the changes at the former compacted revision, and now has to visit them
-        // again.
+        // The sweep kept the changes at the former compacted revision, because they could still be
+        // watched. It now has to go back and visit them again.
         self.state.swept = self.state.swept.min(Position { main: compacted, sub: 0 });
     }
 

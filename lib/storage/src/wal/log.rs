@@ -8,6 +8,7 @@
 //! A record is first buffered in the *tail*, then written, then synced, and at last covered by a
 //! mark. So three record numbers follow each other: `marked_to <= durable_to <= next`. A *pool*
 //! supplies prepared files for new segments and *retires* old ones, which it removes or recycles.
+//! The *extent* is a small file that names the first and the last segment (`extent.rs`).
 
 use super::buffer::{AlignedBuffer, TailBuffer};
 use super::directory::{Directory, DiskDirectory, File, write_blocks};
@@ -614,6 +615,8 @@ fn gather_spares(
     for sequence in files.spares.iter().chain(&files.unused).collect::<BTreeSet<_>>() {
         let name = spare_name(*sequence);
         let whole = directory.open_to_read(&name)?.size()? == options.segment_bytes as u64;
+        // The opening is about to begin a segment, so it has use for one spare even if the options
+        // allow none.
         if whole && spares.len() < options.spares_max.max(1) {
             spares.push(name);
         } else {

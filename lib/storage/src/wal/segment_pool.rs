@@ -20,8 +20,9 @@
 //!   zeros. Its old frames cannot be mistaken for new ones, because their checksums cover the old
 //!   sequence number.
 //! - The newest retired segment keeps its name until the next segment is needed, and is then
-//!   renamed to that one. Making a name durable costs as much as several syncs of records, and this
-//!   way one sync serves both ends of the log.
+//!   renamed to that one. Making a name durable costs as much as several syncs of records. The
+//!   rename removes the oldest name and adds the newest, so one sync of the directory covers
+//!   both changes.
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, write_blocks};
@@ -119,7 +120,8 @@ impl SegmentPool {
     }
 
     /// The name of the retired segment that can become the next one. It must have the right size,
-    /// and be the only one, because segments are retired oldest first.
+    /// and be the only one. If there are several, the disposal of an older one has failed, and the
+    /// newest must keep its name until that has succeeded.
     fn reusable_segment(&self) -> Option<String> {
         if self.retiring.len() != 1 {
             return None;

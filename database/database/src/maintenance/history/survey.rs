@@ -54,8 +54,11 @@ impl Survey {
         for hold in Hold::all(view).unwrap_or_default() {
             survey.holds.push(StandbyHold { hold, is_gone: hold.is_gone_in(view) });
         }
-        // If all marks count as early, the last early one is the newest.
-        if let Ok((last, _)) = times::split(view, |_| true, 0) {
+        // `split` returns the last early mark, and some later ones. If all marks count as early,
+        // the last early one is the newest.
+        let is_early = |_: &Mark| true;
+        let later_marks_max = 0;
+        if let Ok((last, _)) = times::split(view, is_early, later_marks_max) {
             survey.marks = Some(Marks { last });
         }
         survey

@@ -129,8 +129,9 @@ impl Group {
     /// Notes the beginning of a step. If the node has stood still, as in a paused process, its
     /// leases are extended, because no client could renew them meanwhile.
     pub fn begin_step(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
-        // A leader without followers has no heartbeats. If its lease timer is late, it may have
-        // stood still since its last step.
+        // A late heartbeat usually shows that a leader has stood still, but one without followers
+        // has no heartbeats. If its lease timer is late, it may have stood still since its last
+        // step.
         let election_timeout = fx.config.raft.election_least;
         let is_late = self.leases.timer().is_some_and(|due| cx.now.since(due) >= election_timeout);
         let overdue = match self.consensus.raft.overdue(cx.now) {
@@ -228,6 +229,8 @@ impl Group {
                 self.members.configure(cx, consensus, fx);
             }
             Done::Snapshot(mut done) => {
+                // A snapshot of a divided keyspace has no keys, so its receiver needs the entries
+                // that this log still has. The chunk is made to say that it ends before those.
                 shards.backdate(&consensus.raft, &mut done);
                 consensus.inputs.push_back(Input::Done(done));
             }
@@ -250,6 +253,8 @@ impl Group {
             }
             // Only a leader that has committed an entry of its term proposes these changes.
             Done::ShardChange(_) if consensus.established.is_none() => {}
+            // The replica's own `Intend` counts down the announced absences. It is dropped if it
+            // could overwrite an operator's change that is not applied yet.
             Done::ShardChange(ShardChange::Intend(_)) if !shards::may_count_down(consensus, fx) => {}
             Done::ShardChange(change) => {
                 consensus.propose_internal(RaftRequest::Untracked, Change::Shards(Caller::Member, change))
@@ -259,6 +264,7 @@ impl Group {
                 self.proposals.add_decision(sequence, caller, decided, fx);
                 self.send_proposals(cx, None, fx);
             }
+            // A denied transaction gets no decision, so the keys reserved for it are free again.
             Done::Denied(name) => self.reservations.release(consensus, name),
             Done::MovePhase { ends_leases } => self.leases.restart(cx, consensus, ends_leases, fx),
             Done::Damage { is_damaged, tick_in } => {
@@ -267,8 +273,9 @@ impl Group {
                     fx.arm(Timer::Repair, time..=time);
                 }
             }
-            // The store may have given up keys that the log still has. Without the first entry, a
-            // later member gets a snapshot instead of the whole log.
+            // The only member may have given up lost keys that its log still has. A later member
+            // that applied the whole log would get them back, and differ. Without the first entry,
+            // it gets a snapshot instead.
             Done::DamageEndedAlone => self.with_raft(fx, |raft, fx| raft.drop_first_entry(fx)),
             Done::RepairMessage { to, message } => send_repair(to, message, fx),
         }
@@ -449,6 +456,7 @@ impl Group {
         self.advance_window(cx, fx);
 
         self.leases.apply(cx, applied.leases, applied.checkpoints);
+        // A new leader begins to keep the time of the leases once it has applied them all.
         self.leases.promote(cx, &mut self.consensus, fx);
         self.members.configure(cx, &mut self.consensus, fx);
         self.release_reads(cx, fx);
@@ -491,6 +499,9 @@ impl Group {
         }
         self.members.review_votes(cx, consensus, fx);
         self.reservations.expire(cx, consensus, fx.config.request_time);
+        // A full log is compacted without waiting for the next persist. The applied index is only
+        // an upper bound here: `truncate` also stops at the status's truncation point, which is
+        // durable in the store.
         if shards.is_log_full(&consensus.raft) {
             let applied = consensus.applied();
             shards.truncate(consensus, applied);
@@ -503,6 +514,7 @@ impl Group {
     fn resend(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         fx.timers.resend = false;
         self.consensus.wake();
+        // This refuses the changes that have waited half their time for the window or for replicas.
         self.proposals.shed(cx, &self.consensus, fx);
         // A forwarded change needs time on links and disks that are only slow.
         let transit = self.consensus.leader.map_or(Duration::ZERO, |leader| cx.credit.transit(leader));

@@ -105,6 +105,7 @@ impl PendingProposals {
     /// the oldest first.
     pub fn release(&mut self, mut is_free: impl FnMut(u64, &Bytes) -> bool) {
         let awaiting = self.pending.iter_mut().filter(|(_, pending)| pending.awaits_replicas);
+        // `take` only spares the search through the proposals after the last one that waits.
         for (sequence, pending) in awaiting.take(self.awaiting_replicas.count) {
             if is_free(*sequence, &pending.envelope) {
                 pending.awaits_replicas = false;
@@ -182,7 +183,8 @@ impl PendingProposals {
         self.has_some_beyond_window
     }
 
-    /// The bytes of the proposals in the window.
+    /// An estimate of the bytes in the window. Unlike `due`, it counts the proposals that await
+    /// replicas too.
     pub fn bytes_within(&self, window_bytes: usize) -> usize {
         self.positions().map(|it| it.end).find(|end| *end >= window_bytes).unwrap_or(self.bytes)
     }
@@ -200,7 +202,9 @@ impl PendingProposals {
         shed
     }
 
-    /// The proposals in order, with their positions. Those that await replicas count too.
+    /// The proposals in order, with their positions. Those that await replicas count too, although
+    /// they take no room in the window. So a proposal behind them may seem to be beyond the window
+    /// when it is not.
     fn positions(&self) -> impl Iterator<Item = Positioned<'_>> {
         self.pending.iter().scan(0, |end: &mut usize, (sequence, pending)| {
             let start = *end;

@@ -95,6 +95,10 @@ impl Proposals {
 
     /// Replaces a pending transaction over several shards by one with its
     /// [decision](crate::decided). That makes it larger, and perhaps too large for an entry.
+    ///
+    /// Such a transaction takes effect only with a decision. So if its first decision does not fit,
+    /// no copy that was sent can take effect, and the client is refused. If a later one does not
+    /// fit, a copy with the earlier decision may still take effect, so the proposal stays as it is.
     pub fn add_decision(
         &mut self,
         sequence: u64,
@@ -118,7 +122,6 @@ impl Proposals {
         if fits_entry(fx.config, &envelope) {
             self.pending.replace(sequence, envelope);
         } else if !matches!(former.change, Change::Decided(..)) {
-            // No copy has a decision, so none can take effect.
             self.pending.remove(sequence);
             fx.reply(RequestId(sequence), Reply::Refused(Refusal::TooLarge));
         }

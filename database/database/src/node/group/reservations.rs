@@ -18,6 +18,10 @@
 //! - A transaction that has waited for half the time limit of a request reserves nothing. Its
 //!   origin may have given it up or crashed, and each such reservation would make further
 //!   transactions time out.
+//!
+//! All attempts of a transaction have the same *name*, which identifies a proposal. A `status` is
+//! the replica's last report on the shards, and is `None` while the keyspace is undivided. Its
+//! flags `skips_validation` and `ignores_users` are planted bugs.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -88,6 +92,9 @@ impl Reservations {
     /// Marks the outdated decisions of a batch, and takes out the proposals that have to wait. Raft
     /// must get the batch next, so that the log is the one that was checked. Returns the names of
     /// the forwarded proposals that have to wait, and for which there is no room.
+    ///
+    /// It also reserves keys for bare transactions and outdated decisions, and ends the reservation
+    /// of each decision that is current.
     pub fn validate(
         &mut self,
         cx: &Context<'_>,
@@ -354,7 +361,8 @@ fn is_current(
     let log = raft.log();
     let last = raft.last_index();
     let ignores_users = status.is_some_and(|status| status.ignores_users);
-    // Another copy of this proposal either had no effect, or makes this one void.
+    // An earlier entry with the same name is no conflict. If it was bare or outdated, it had no
+    // effect. Otherwise it has applied the transaction, and the session table skips this one.
     let conflicts = |other: &Envelope| {
         other.name() != name
             && other.change.conflicts_with(caller, decided)

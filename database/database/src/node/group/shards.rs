@@ -8,17 +8,19 @@
 //! - A member compacts its log only up to that point.
 //! - A snapshot has the shared state as of the sender's present, but tells Raft that it ends at the
 //!   base of the sender's log. The receiver then gets the entries that follow, and its replica
-//!   skips those that it has. A member that has reached the truncation point takes such a snapshot
-//!   for an old one, however late it comes.
+//!   skips those that it has. That base is never after the truncation point, and Raft ignores a
+//!   snapshot that ends within its committed entries. So a member that has reached the point does
+//!   not install such a snapshot, however late it comes.
 //! - A member whose store is ahead of its log keeps that log at a start.
 //!
 //! # Removals
 //! Every shard keeps a running replica when a member is removed. All members judge a removal by the
 //! map ([`ShardMap::check_removal`]), and so agree. The map lists the *complete* replicas of each
-//! shard, which have all changes on disk that have left the log. But it hears of a lost replica
-//! only seconds later. So the leader holds a removal back until the map is right about it: either
-//! another complete replica of each shard has answered since the request came, or the silent ones
-//! have left [`Shard::complete`], and the map refuses the removal.
+//! shard, whose disks have all the changes that are no longer in the log. But it hears of a lost
+//! replica only seconds later, and until then it would accept a removal that relies on that one.
+//! So the leader holds a removal back until the map is right about it: either another complete
+//! replica of each shard has answered since the request came, or the silent ones have left
+//! [`Shard::complete`], and the map refuses the removal.
 //!
 //! [`ShardMap::check_removal`]: crate::shard_map::ShardMap::check_removal
 //! [`Shard::complete`]: crate::shard_map::Shard::complete
@@ -135,6 +137,7 @@ impl Shards {
     /// Compacts the log up to an entry that is durable in the store, as far as the shards allow.
     /// This serves an undivided keyspace too.
     pub fn truncate(&self, consensus: &mut Consensus, persisted: Index) {
+        // Raft would refuse a point beyond its commit index.
         let most = self.status().map_or(persisted, |status| status.truncation.min(consensus.raft.commit()));
         // Raft reads only the index of the point.
         let point = SnapshotMeta { index: persisted.min(most), ..SnapshotMeta::default() };
@@ -184,6 +187,7 @@ impl Shards {
 
 /// Whether the leader may propose the remaining times of the announced absences, as its replica has
 /// computed them. That must not overwrite an operator's change which the replica has yet to apply.
+/// Such a change may be in the log, or among the `inputs` that Raft has not taken yet.
 pub(super) fn may_count_down(consensus: &Consensus, fx: &Fx<'_, '_>) -> bool {
     let is_intent = |change| matches!(change, Change::Shards(_, ShardChange::Intend(_)));
     consensus.may_write(Level::INTENTS, fx)
@@ -192,7 +196,8 @@ pub(super) fn may_count_down(consensus: &Consensus, fx: &Fx<'_, '_>) -> bool {
         && !consensus.unapplied_changes().any(is_intent)
 }
 
-/// Whether the map may change before an entry that is proposed now.
+/// Whether the map may change before an entry that is proposed now. Any of the `inputs` that Raft
+/// has not taken yet may be a proposal that changes it.
 fn may_change_map(consensus: &Consensus) -> bool {
     !consensus.leads_with_state()
         || !consensus.inputs.is_empty()

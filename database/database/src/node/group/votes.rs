@@ -210,10 +210,14 @@ pub(super) fn preparation(
     observed: &Observed,
     fx: &Fx<'_, '_>,
 ) -> Option<Change> {
-    // Learners count, because a promotion may be in the log already.
     let configured = consensus.raft.configuration();
     let listed = listed.unwrap_or(configured);
+    // Learners count as if they voted, because a promotion may be in the log already.
     let members = listed.members().count().max(configured.members().count());
+    // The change may make an observer if there are more than `VOTERS_MAX` members after it. A new
+    // member is not among `members` yet, while a learner is. The conditions on `observed` repeat
+    // checks that the change must pass when it is applied. Without them, a change that is certain
+    // to be refused for these reasons would still raise the level.
     let needs_level = match action {
         MembershipAction::Add(_, member) => {
             !member.is_learner && members >= VOTERS_MAX && listed.voters.is_subset(&observed.in_touch)

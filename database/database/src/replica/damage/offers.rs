@@ -13,10 +13,14 @@ use crate::replica::failure::{expect_engine, unless_damaged};
 
 /// Restores the keys of an offer durably, and lists those that are still lost. An error is the
 /// reason for a refusal, which has changed nothing.
+///
+/// An offer may name a *copy*, which is the backup or the standby, and may bring a *supply* of keys
+/// that were read from that copy at one revision. Without a supply it is only a question.
 pub(super) fn take(host: &mut impl Host, offer: &Offer, out: &mut Output<Node>) -> Result<Receipt, String> {
     check_is_only_copy(host)?;
     expect_engine(host.store_mut().flush());
 
+    // This view shows the store as of the flush above. It has no keys, so it meets no damage.
     let view = host.store().resident_view();
     let mut receipt = Receipt::default();
     if let Some(copy) = offer.copy {
@@ -51,6 +55,9 @@ pub(super) fn take(host: &mut impl Host, offer: &Offer, out: &mut Output<Node>) 
 fn shared_revision<S: Reader>(copy: OutsideCopy, view: &View<S>) -> Result<Option<Revision>, StoreError> {
     Ok(match copy {
         OutsideCopy::Backup { line } => {
+            // A writer enters each revision into the member's record as `fetched` before it stores
+            // that revision. So all that the backup has up to there is this member's history. A
+            // record that a restore has inherited is about another cluster, and proves nothing.
             let is_own = |record: &Record| record.line == line && !record.is_inherited();
             Record::all(view)?.into_iter().find(is_own).map(|record| record.fetched.min(view.revision()))
         }

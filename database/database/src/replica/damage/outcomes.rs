@@ -7,9 +7,11 @@
 //! entries may be missing in it. A replica that needs the outcome of such an entry stops there.
 //!
 //! The replica need not stop if the keys were lost before the crash already, and the store had that
-//! loss on disk. An entry that needed them was then refused or had not been applied, and a refusal
-//! is durable before its reply. So the record also names the lost keys with which the replica has
-//! run.
+//! loss on disk. An entry that needed them was then refused or had not been applied. A refusal is
+//! durable in the store before its reply, so an entry whose refusal a client has seen is not
+//! applied again. No client has therefore seen an outcome that a repetition could contradict. To
+//! recognize this case, the record also names the lost keys with which the replica has run. If the
+//! store has the same ones at the next start, that loss is *inherited*.
 
 use std::collections::VecDeque;
 use std::hash::Hasher as _;
@@ -63,7 +65,7 @@ impl Outcomes {
     /// Becomes equal to `source`, of which this is an earlier state. It copies only what is new.
     pub fn follow(&mut self, source: &Outcomes) {
         self.forget_through(source.after);
-        // The last run may have grown.
+        // The last run may have grown in `source`, so it is dropped here and copied again.
         self.runs.pop_back();
         let end = self.end();
         let known = source.runs.partition_point(|run| run.last <= end);
@@ -163,7 +165,8 @@ impl FirstOutcomes {
         &self.recorded
     }
 
-    /// What the entry did when it was first applied.
+    /// What the entry did when it was first applied. `FirstOutcome::None` lets the store treat it
+    /// as a new entry, and `FirstOutcome::Unknown` says that it may have had any outcome.
     pub fn of<K: Kv>(&self, index: Index, store: &Store<K>, config: &ReplicaConfig) -> FirstOutcome {
         if index > self.repeated_through || config.damage_flaw == Some(DamageFlaw::ReplayGuesses) {
             return FirstOutcome::None;

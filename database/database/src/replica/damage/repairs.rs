@@ -8,9 +8,10 @@
 //!    the lost data. So a damaged key can be overwritten and deleted. The questions are repeated at
 //!    growing intervals.
 //! 4. An entry whose effect depends on the lost data is refused only where no other replica can
-//!    apply it: there is none, or each says that it is stuck at the same entry. One that was
-//!    removed since may have acknowledged the entry. A member whose read error may pass never says
-//!    so: it could still apply the entry after another has refused it.
+//!    apply it: there is none, or each says that it is stuck at the same entry. A member whose
+//!    read error may pass never says so: it could still apply the entry after another has refused
+//!    it. A member that was removed since the entry counts too, because it may have acknowledged
+//!    the entry. It is not asked, so it prevents the refusal.
 //! 5. An entry that may have been applied before is never refused. It follows the record of its
 //!    first outcome (`outcomes.rs`), or waits. A refusal and a loss of keys are not in the log, so
 //!    the store is durable before anybody hears of them.
@@ -327,6 +328,8 @@ impl Questions {
 
         let is_damaged = !damage.is_none() || host.impairment().is_stalled();
         let has_ended = self.is_damage_reported && !is_damaged;
+        // The only member may have given up keys that its log still has, so a later member must get
+        // its snapshot and not that log. The node is told so, once the store is durable.
         if has_ended && host.point().configuration.members().count() == 1 {
             host.persist(out);
             out.done(Done::DamageEndedAlone);
@@ -492,7 +495,9 @@ impl Questions {
 
         if let Ok(Some(revision)) = unless_damaged(store.postpone_refused_repair()) {
             self.totals.history_given_up_below = Some(revision);
-            // The next hole has its own time, which a long pause would only stretch.
+            // The members must refuse each further hole for some time too, and that time begins
+            // only when they are asked about it. A long pause between rounds would only add to the
+            // wait.
             self.retries.reset();
         }
     }

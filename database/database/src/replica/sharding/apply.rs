@@ -182,7 +182,8 @@ impl Sharding {
             return Ok(());
         }
 
-        // This entry settles the proposal. If it meets damage, it does so after the repair.
+        // This entry settles the proposal, so the origin need not propose it again. That is so even
+        // if the entry meets damage below, because it is then applied again after the repair.
         if let Some(sequence) = own_sequence {
             batch.applied.sequences.push(sequence);
             self.reads.end_decision(sequence);
@@ -231,9 +232,12 @@ impl Sharding {
         let after = state.store.revision();
         assert!(after == before + 1, "expected the revision after {before} for entry {index}, found {after}");
 
+        // The outcome is recorded for a *replay*: after a crash, a damaged store may have to apply
+        // the entry again, and must then do what it did the first time.
         match applied.parts.as_deref() {
-            // Without a part, the path is not known here. But a replay may find this member with
-            // more keys, and then needs the path.
+            // Without a part, this member does not know the path of a transaction. But a replay may
+            // find it with more keys, and then needs the path. So the outcome counts as unknown.
+            // Other operations have no branches, and their path is always empty.
             Ok([]) if matches!(operation, Operation::Txn(_)) => state.note_outcome(FirstOutcome::Unknown),
             Ok([]) => state.note_outcome(FirstOutcome::of_path(&[])),
             Ok([part, ..]) => state.note_outcome(FirstOutcome::of_path(&part.path)),
@@ -272,6 +276,8 @@ fn spans_without_results<K: Kv>(
     } else if has_results(operation) {
         None
     } else {
+        // This member may hold only some shards, but the operation has no keys outside the held
+        // one. So the constant span of all keys has the same effect as that shard's span.
         Some(&ALL)
     }
 }

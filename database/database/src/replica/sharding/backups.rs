@@ -133,7 +133,8 @@ impl Backups {
         match page {
             Some(page) => out.reply(id, reply(base.state.store.revision(), Some(Response::Copy(page)))),
             None => {
-                // The shard may have been split meanwhile, so its rank only says whom to ask.
+                // The map may have changed meanwhile, so the rank may name another shard, or none.
+                // It only says whom to ask, because the request has its own span.
                 let rank = gathering.first_rank.min(base.state.map.shards.len() - 1);
                 ask_every_replica(base, calls, id, rank, gathering.fallback);
             }

@@ -116,6 +116,8 @@ impl Copies {
     /// Ends the pause, if there is one, and returns the entries that it has queued.
     pub fn end_pause(&mut self) -> Option<Vec<Entry>> {
         let pause = self.pause.take()?;
+        // The queued entries may raise this member's revision. A copy that is still open then has
+        // to come near the new revision before it may pause again.
         if let Some(copy) = self.open.get_mut(&pause.copy) {
             copy.spans_near_end.clear();
         }
@@ -178,7 +180,8 @@ impl Copies {
     }
 
     /// Stores the page that has come for the copy with this `number`, or notes its source's
-    /// failure.
+    /// failure. A stored page adds to the `debt`, wakes the sweep, and may begin to make the store
+    /// durable.
     pub(super) fn take_page<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -345,6 +348,7 @@ impl Copies {
         };
 
         let is_pausing = pause.as_ref().is_some_and(|pause| pause.copy == number);
+        // The copy for which the member pauses ignores the limits, because all entries wait for it.
         if !may_request && !is_pausing {
             return;
         }

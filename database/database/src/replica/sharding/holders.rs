@@ -41,8 +41,10 @@ impl<K: Kv> Holders for Base<K> {
         let Base { state, reports, .. } = self;
         let others = state.point.configuration.members().filter(|id| *id != state.config.me);
         let Some(ranks) = shards_of(&state.map, entry) else { return others.collect() };
-        // A member that only copies the shard may be waiting for the end of this very damage. It
-        // does not count once it has applied the entry without holding the shard.
+        // A member in the shard's `target` may get the shard in time to apply the entry to it. But
+        // its copy may also be waiting for the end of this member's damage, and the two must not
+        // wait for each other. So it no longer counts once it has applied the entry without holding
+        // the shard.
         let has_passed_without = |id, rank| {
             let lacks_shard = |report: &Report| !report.held.overlaps(&state.map.span(rank));
             reports.of(id).is_some_and(|report| report.applied >= entry.index && lacks_shard(report))

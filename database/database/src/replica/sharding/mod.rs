@@ -158,6 +158,7 @@ impl Sharding {
     /// Greets a peer whose link has come up, or moves the calls away from one whose link is down.
     pub fn link<K: Kv>(&mut self, base: &mut Base<K>, peer: NodeId, up: bool, out: &mut Output<Node>) {
         if up {
+            // The peer may have lost its disk while it was away, so its old reports do not count.
             base.reports.forget(peer);
             let report = base.reports.next_report(&base.state, self.copies.progress());
             self.calls.send(&base.state.config, peer, ShardMessage::Report(report));
@@ -244,6 +245,7 @@ impl Sharding {
     pub fn prepare_batch<K: Kv>(&mut self, state: &mut State<K>) -> Result<(), Damaged> {
         if state.must_hold_abandoned {
             self.copies.abandon(&Span::ALL);
+            // This clears the flag, unless it meets damage again.
             state.hold_abandoned();
         }
         if state.must_hold_abandoned { Err(Damaged) } else { Ok(()) }
@@ -281,12 +283,16 @@ impl Sharding {
         out.done.extend(denied.into_iter().map(Done::Denied));
     }
 
-    /// Gives up the unfinished copies while the store has gaps. Only keys that are complete up to
-    /// the store's revision can be repaired. `is_news` says that the damage is new.
+    /// Gives up the unfinished copies while the store has *gaps*, the spans in which damage may
+    /// have removed entries. The repair can ask only for keys that are complete up to the store's
+    /// revision, and those of an unfinished copy are not. This is called at each step of the
+    /// repair, and `is_news` says that the damage is new.
     pub fn drop_copies_with_gaps<K: Kv>(&mut self, state: &mut State<K>, is_news: bool) {
         let State { store, holdings, map, .. } = state;
-        let may_copy = is_news || !holdings.partial_in(&Span::ALL).is_empty();
-        if map.is_divided() && may_copy && store.damage().has_gaps {
+        // New damage ends all copies. After that, they are ended again only if the store has
+        // *partial* spans, which are the keys of unfinished copies.
+        let may_have_copies = is_news || !holdings.partial_in(&Span::ALL).is_empty();
+        if map.is_divided() && may_have_copies && store.damage().has_gaps {
             holdings.drop_partial(store, &SpanSet::all());
             self.copies.abandon(&Span::ALL);
             expect_engine(store.flush());

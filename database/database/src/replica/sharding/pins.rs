@@ -34,11 +34,15 @@ impl Pins {
         state.store.hold_sweep("copies", pins.keys().next().copied());
     }
 
-    /// Pins the history that the receiver of this `response` needs next, from its `cursor` on. Even
-    /// a pin that comes too late helps: the receiver's next attempt begins at a later revision.
+    /// Pins the history that the receiver of this `response` needs next, from its `cursor` on.
+    ///
+    /// A pin helps even if that history is gone already. The receiver then begins its copy anew, at
+    /// a later revision, and the pin keeps the sweep from removing that history too.
     pub fn pin_for<K: Kv>(&mut self, state: &mut State<K>, cursor: &CopyCursor, response: &Response) {
         // A refusal that may be due to damage pins nothing. Only the sweep ends damage in compacted
-        // history, so the copy and the sweep would wait for each other.
+        // history, by removing it. A pin would stop the sweep, and each repeated request would be
+        // refused again and renew the pin. Damage usually gives `Lacking`. But a version that is
+        // lost in a gap of the compacted history gives `Compacted`.
         let needs_sweep = match response {
             Response::Lacking => state.store.is_damaged(),
             Response::Compacted(_) => state.store.is_damaged() && state.store.damage().has_gaps,
@@ -54,6 +58,8 @@ impl Pins {
         let Pins(pins) = self;
         let expired = pins.extract_if(.., |_, until| *until < state.now).count();
         if expired > 0 {
+            // A sweep that has stopped at a hold counts as done, and has to be started again. This
+            // is asked first, because the next line may release the hold.
             state.compacting |= state.store.is_sweep_held();
             state.store.hold_sweep("copies", pins.keys().next().copied());
         }

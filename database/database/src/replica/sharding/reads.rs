@@ -52,7 +52,9 @@ pub(super) struct Reads {
 }
 
 struct Read {
-    /// The client's request. For a decision this is the sequence number of the proposal.
+    /// The client's request. For a decision this is the sequence number of the proposal, which is
+    /// the id of the request that has made it. So no other kind of read has an id that equals such
+    /// a sequence number.
     id: RequestId,
     purpose: Purpose,
     is_serializable: bool,
@@ -276,6 +278,8 @@ impl Reads {
         let Some(read) = self.open.get_mut(&number) else { return };
         let index = read.index;
         let mut requests = Vec::new();
+        // A replica *narrows* a page by leaving out the keys that the request's filters, order and
+        // limit rule out. Older programs do not know that kind of request.
         let can_narrow = |rank| base.reports.do_sources_know_all_requests(&base.state, rank);
         for (position, scan) in read.scans.iter_mut().enumerate() {
             let due = scan.requests(read.revision, &base.state.map, can_narrow);
@@ -516,8 +520,9 @@ fn lease_scans<K: Kv>(state: &mut State<K>, lease: LeaseId, need: Option<(&Calle
     keys.spans().iter().cloned().map(KeyRange::from).filter(|range| !is_permitted(range)).map(scan).collect()
 }
 
-/// The first of these keys that a caller may not write. If the users have changed since the
-/// read began, the leader finds the decision outdated.
+/// The first of these keys that a caller may not write. `auth` has the present users, and not those
+/// at the read's entry. That does no harm: if they have changed since the read began, the leader
+/// finds the decision outdated.
 fn first_forbidden<'k>(
     auth: &AuthState,
     caller: &Caller,

@@ -167,7 +167,10 @@ impl Watches {
         decision: Option<&Decision>,
     ) {
         let revision = base.state.store.revision();
+        // In a divided keyspace each operation takes exactly one revision, so this one has taken
+        // `revision`. Any earlier revisions that are not noted yet come first.
         self.note_unknown_changes(&mut base.hub, revision - 1);
+        // A revocation does not name the keys that it deletes, so its own changes are unknown too.
         if matches!(operation, Operation::LeaseRevoke { .. }) {
             return self.note_unknown_changes(&mut base.hub, revision);
         }
@@ -203,7 +206,8 @@ impl Watches {
     }
 
     /// Notes that the revisions after `before` and up to `revision`, which an entry has added by
-    /// giving up a shard, have changed no key that is still watched.
+    /// giving up a shard, have changed no key that is still watched. They concern only that shard,
+    /// and the caller has canceled the watches that need them.
     pub fn skip_to(&mut self, hub: &mut Hub, before: Revision, revision: Revision) {
         self.note_unknown_changes(hub, before);
         self.noted_revision = revision;

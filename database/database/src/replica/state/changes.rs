@@ -42,7 +42,9 @@ impl<K: Kv> State<K> {
             Change::Store(operation) => (&Caller::Nobody, operation),
             Change::Guarded(caller, operation) => (caller, operation),
             _ => {
-                // The session table is updated first, because giving up a shard flushes the store.
+                // The session table is updated first, because giving up a shard flushes the store,
+                // and a flush records this entry as applied. After a crash the table would
+                // otherwise lack a change that is not applied again.
                 self.sessions.record(&envelope);
                 return Ok(self.change_metadata(index, envelope.origin, envelope.change, batch));
             }
@@ -145,8 +147,9 @@ impl<K: Kv> State<K> {
         operation: &Operation,
         batch: &mut Batch,
     ) -> Result<Reply, Damaged> {
-        // The check needs only one key of a lease that is denied, if there is any. Its callback
-        // cannot fail, so damage is noted aside.
+        // `permits` asks for the keys of a lease, and fails if the caller may not write one of
+        // them. So the callback returns only the first such key, or none. It cannot return an
+        // error, so damage is noted aside.
         let has_met_damage = Cell::new(false);
         let denied_keys = |lease| match self.denied_lease_key(index, caller, operation, lease) {
             Ok(key) => Vec::from_iter(key),
@@ -200,8 +203,11 @@ impl<K: Kv> State<K> {
             return Ok(Some(key));
         }
 
-        // The entry's first outcome shows whether it was permitted then. But `Unchanged` shows
-        // nothing for a revocation, because a lease without keys ends without a revision.
+        // This store cannot tell whether the key still exists. If the entry was applied before a
+        // crash, its first outcome shows whether it was permitted then. But `Unchanged` shows
+        // nothing for a revocation, because a permitted one of a lease without keys takes no
+        // revision either. An entry that is applied for the first time is denied if the store
+        // refuses all that depends on lost data. In any other case the entry waits for a repair.
         let is_revocation = matches!(operation, Operation::LeaseRevoke { .. });
         match self.first_outcome(index) {
             FirstOutcome::Changed { .. } => Ok(None),

@@ -7,7 +7,8 @@
 //!
 //! A primary applies steps too, which its standbys send: their fences and their witnesses. A
 //! witness can *hold* history, so that it is retained. The way back is held by a witness that this
-//! cluster leaves in its own store, under the id of its move.
+//! cluster leaves in its own store, under the id of its move. When a hold advances or ends, the
+//! history that it releases has to be swept, so such steps set the flag `compacting`.
 //!
 //! Pages and revisions have numbers. One that was applied already does nothing, so the leader may
 //! repeat any proposal whose result it does not know.
@@ -169,6 +170,7 @@ impl<K: Kv> State<K> {
         let is_first_copy = self.moving.phase == Phase::Idle;
         let has_whole_copy = !is_first_copy && self.moving.next_page.is_none();
         let least = if has_whole_copy { revision + 1 } else { self.store.compacted() };
+        // A store that has never been changed is at revision 1.
         let is_unused = revision == 1 && self.auth.users().next().is_none() && !self.map.is_divided();
         (least..REVISION_MAX).contains(&compacted) && (is_unused || !is_first_copy)
     }
@@ -231,6 +233,11 @@ impl<K: Kv> State<K> {
     }
 
     /// Applies a step that changes the state of the move, the users or the leases.
+    ///
+    /// A standby *notes* its witness in its own log, and trusts that note while it is recent.
+    /// Otherwise the primary has to show a witness of this store's revision. After `Step::Saved`, a
+    /// new base raises that revision beyond the witness. The leader has checked the witness before
+    /// it saved the copy, so that step renews the trust in the note.
     fn change_records(
         &mut self,
         MoveChange { epoch, standby, step }: MoveChange,
@@ -266,7 +273,7 @@ impl<K: Kv> State<K> {
             Step::Witnessed(revision) => moving.proofs.note(revision),
             Step::Saved(revision) => {
                 moving.proofs.saved = Some(revision);
-                // The leader has checked the witness, and none can reach the new copy's base.
+                // The noted witness counts as recent again, for the reason above.
                 moving.proofs.rounds.missed = 0;
             }
             Step::FallBehind(reason) => moving.enter(Phase::Copying, revision, &reason),
@@ -337,8 +344,10 @@ impl<K: Kv> State<K> {
         self.release_way_back(moving.phase);
         let has_new_fence = moving.is_fenced() != self.moving.is_fenced();
         if moving.handovers != self.moving.handovers || has_new_fence {
-            // The source may be restored from a snapshot of this cluster, and would then have this
-            // cluster's revision of the users.
+            // The leader copies the source's users when their revision is above `users_revision`.
+            // The source may be restored from a snapshot of this cluster, and would then count on
+            // from this cluster's revision of the users. If that is the lower one, the source's
+            // next changes would go unnoticed.
             moving.users_revision = moving.users_revision.min(self.auth.version().revision);
             self.restart_leases(batch);
         }
@@ -346,7 +355,8 @@ impl<K: Kv> State<K> {
         self.store_move(moving);
     }
 
-    /// Gives each lease its full time, because the source renews leases without a record here.
+    /// Gives each lease its full time, because the source renews leases without a record here. A
+    /// checkpoint of 0 seconds does that for a lease whose remaining time was recorded.
     fn restart_leases(&mut self, batch: &mut Batch) {
         for (id, ttl, has_checkpoint) in expect_engine(self.store.present_leases()) {
             if ttl == UNKNOWN_TTL {
@@ -357,6 +367,7 @@ impl<K: Kv> State<K> {
         }
     }
 
+    /// Sets or removes each of the `leases`, except those whose ids are `skipped`.
     fn set_leases(&mut self, leases: Vec<(LeaseId, Option<i64>)>, skipped: &[LeaseId], batch: &mut Batch) {
         for (id, ttl_seconds) in leases {
             if !skipped.contains(&id) {

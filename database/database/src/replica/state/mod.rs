@@ -118,6 +118,7 @@ impl<K: Kv> State<K> {
             state.hold_abandoned();
             state.flush();
         }
+        // The configuration stays as it is. The call only passes a planted bug on to the store.
         state.set_sharding(state.config.sharding.clone());
         Ok(state)
     }

@@ -1,5 +1,9 @@
 //! The state of the shards: what entries do to the map and to the held keys, and what follows from
 //! these. [`sharding`](crate::replica::sharding) has the work that involves other members.
+//!
+//! The *shared state* is what all members have: everything but the keys. An operator can *abandon*
+//! a lost shard, whose range then begins anew without keys. The state lists each such range with
+//! the revision at which it was given up.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -230,7 +234,9 @@ impl<K: Kv> State<K> {
         for (span, _) in expect_engine(self.abandoned()).into_iter().filter(|(_, at)| *at == revision) {
             let is_own =
                 self.map.shards[self.map.ranks(&span)].iter().all(|shard| shard.replicas.contains(&me));
-            // If the member holds keys of the span, an earlier call has done the work.
+            // If the member holds keys of the span, an earlier call has done the work. Otherwise
+            // `Holdings::abandon` has only keys of an unfinished copy to drop, in case one has
+            // begun since the range was given up.
             if is_own && self.holdings.held().within(&span).spans().is_empty() {
                 self.holdings.abandon(&mut self.store, &span);
                 while self.holdings.is_dropped(&span) {

@@ -1,20 +1,23 @@
 //! The measure of a layout: what a move is worth, and which of several moves is the best.
 //!
-//! The measure has one figure for each aim from `Room` to `Balance`, and an earlier aim outweighs
-//! all later ones. The figure for `Zones` is the number of pairs of copies that share a zone. Each
-//! of the others is a sum of squares, with one square for each member.
+//! The measure has one figure for each of four aims, and an earlier aim outweighs all later ones:
+//! no member is tight (`Room`), none is tight just before a compaction (`RoomAtPeak`), few copies
+//! of a shard share a zone (`Zones`), and the members are equally full (`Balance`). The figure for
+//! `Zones` is the number of pairs of copies that share a zone. Each of the others is a sum of
+//! squares, with one square for each member.
 //!
 //! A move takes a replica from a *giver* to a *taker*. A member's *fill* is the size of its shards
 //! as a share of its quota, and the *gap* between two members is the difference of their fills. The
-//! [parent module](super) has the other terms.
+//! layout is made either for the planner or for a *command* of an operator, which asks for a more
+//! even result. The [parent module](super) has the other terms.
 
 use super::Aim::{Balance, Room, RoomAtPeak, Zones};
 use super::{Aim, GAP_MIN, Layout, Move, Share};
 use crate::ShardFlaw;
 
 impl Layout {
-    /// The measure: the change that a move makes to the figure of each aim after the first two. A
-    /// negative change is an improvement.
+    /// The change that a move makes to the figure of each of the four aims, which follow `Copies`
+    /// and `Evacuation`. A negative change is an improvement.
     pub(super) fn effect(&self, the_move: Move) -> [(Aim, i128); 4] {
         let Move { rank, from, to } = the_move;
         let change = |aim: Aim| {
@@ -40,6 +43,8 @@ impl Layout {
         // In this key, an earlier part outweighs all later ones.
         moves.min_by_key(|&Move { rank, from, to }| {
             let taker = &self.shares[to];
+            // `neighbours` counts the other copies in the taker's zone, and the 1 is the moved
+            // copy.
             let is_one_zone = self.neighbours(rank, to, from) + 1 >= self.copies as i128;
             let [effect_on_needs @ .., effect_on_balance] = self.effect(Move { rank, from, to });
 
@@ -47,6 +52,8 @@ impl Layout {
             // -1 if the move saves a copy over the network, and 1 if it costs a further one.
             let further_copies = from.map_or(0, held) - held(to);
 
+            // The gap is the taker's load before the move, less the giver's load after it. Its
+            // product with the moved load is half of the change in the sum of their squared loads.
             let changes = self.shared_changes(rank);
             let load_gap = taker.changes - from.map_or(0, |at| self.shares[at].changes - changes);
             let effect_on_load = load_gap.saturating_mul(changes);
@@ -86,7 +93,8 @@ impl Layout {
             // The planner does not copy a shard that would hardly change the gap.
             (Balance, None) => narrows && gap > self.tolerance && shrinks >= gap / 256,
             // A command makes a cheap move for any gap. Otherwise the gap must exceed the tolerance
-            // or the largest shard.
+            // or the largest shard. Fills are rounded down, so a gap of exactly that shard may come
+            // out higher by 1.
             (Balance, Some(largest)) => is_cheap || gap > self.tolerance.min(taker.fill(largest) + 1),
             // A move for room needs twice the gap if it costs a zone.
             _ => narrows && gap > GAP_MIN * (1 + self.crowding(the_move).clamp(0, 1)),

@@ -1,9 +1,15 @@
 //! The rules that forbid a move, whatever it does to the measure: the state of its shard, a pin,
 //! and the willingness and the room of its taker.
 //!
-//! A move takes a replica of the shard with some *rank* from a *giver* to a *taker*. Aims compare
-//! in their order, so `aim >= Room` holds for all but the first two, `Copies` and `Evacuation`. The
-//! [parent module](super) has the other terms.
+//! A move takes a replica of the shard with some *rank* from a *giver* to a *taker*, or makes a
+//! further copy without a giver. Its *aim* is what it is for, and the *measure* rates a layout with
+//! one figure for each aim. Aims compare in their order, so `aim >= Room` holds for all but the
+//! first two, `Copies` and `Evacuation`.
+//!
+//! `pieces` are the shards, `shares` the members, and `targets` the members of each shard after the
+//! moves so far. Sizes are given for `NOW`, and for the `PEAK` just before a compaction. A member's
+//! *fill* is its bytes as a share of its quota. It is *tight* above its `bound`, which is at least
+//! the fill `TIGHT`. The [parent module](super) has the other terms.
 
 use std::collections::BTreeMap;
 
@@ -53,11 +59,12 @@ impl Layout {
     /// Whether the taker is willing to take a shard for an aim, whatever its size.
     pub(in crate::shard_map) fn is_taken(&self, the_move: Move, aim: Aim) -> bool {
         let piece = &self.pieces[the_move.rank];
-        let found = self.targets[the_move.rank].len();
-        // The members of this kind have to take the shard, and so do those of earlier kinds.
+        let copies_placed = self.targets[the_move.rank].len();
+        // `Takes` is ordered from the most to the least willing: `Always`, `IfNeeded`,
+        // `ForMajority`, `Never`. The more urgent the move, the less willing its taker may be.
         let least_willing = match aim {
-            Copies if piece.lacks_majority && found <= self.copies / 2 => Takes::ForMajority,
-            Copies if piece.has_one_copy && found <= 1 => Takes::ForMajority,
+            Copies if piece.lacks_majority && copies_placed <= self.copies / 2 => Takes::ForMajority,
+            Copies if piece.has_one_copy && copies_placed <= 1 => Takes::ForMajority,
             Copies => Takes::IfNeeded,
             Room if the_move.from.is_some_and(|at| self.shares[at].is_nearly_full()) => Takes::IfNeeded,
             _ => Takes::Always,
@@ -65,9 +72,10 @@ impl Layout {
         self.shares[the_move.to].member.takes <= least_willing
     }
 
-    /// Whether a copy costs more than it is worth. While a zone is out, the others may lack the
-    /// room for its copies, and full members take no puts. So a shard that has its majority gets a
-    /// further copy in one of its zones only at a member that stays far from full.
+    /// Whether a copy costs more than it is worth. A zone is *out* while none of its members takes
+    /// shards. Its copies would then go to the other zones, and may fill their members, which would
+    /// refuse puts. So a shard that has its majority gets a *spare* copy, one in a zone that has a
+    /// copy already, only at a member that stays far from full.
     pub(in crate::shard_map) fn is_spare_in_vain(&self, the_move: Move) -> bool {
         let taker = &self.shares[the_move.to];
         self.can_wait(the_move.rank)

@@ -51,8 +51,9 @@ impl Layout {
         let improved_under =
             |leader, moves_max| self.clone().with_log_work_of(leader).improved(last, moves_max);
 
-        // The layout stays if it needs no move with some holder of shards as the leader, or with
-        // none. A search that stops after one move by size is enough to tell.
+        // The present layout may have been made under another leader, and which one is not known.
+        // So it stays if it needs no move with some holder of shards as the leader, or with none. A
+        // search that stops after one move by size is enough to tell.
         let mut former_leaders = Vec::new();
         if leader.is_some() {
             let holders = self.shares.iter().filter(|share| !share.ranks.is_empty());
@@ -98,7 +99,9 @@ impl Layout {
     /// two zones, and last those that leave one. Only the present bytes (`Room`) justify the loss
     /// of a zone, and a peak does not.
     fn next_move_by_size(&self, last: Aim) -> Option<Move> {
-        // The second argument limits the copies that a replica may join if it gives up a zone.
+        // A replica *gives up a zone* if it moves to one with more of its shard's other copies. The
+        // second argument is the most copies that it may join there. It has `copies - 1` others, so
+        // if it joins at most `copies - 2`, one of them stays in a second zone.
         self.move_by_size(last, 0)
             .or_else(|| self.move_by_size(Room, self.copies as i128 - 2))
             .or_else(|| self.move_by_size(Room, i128::MAX))
@@ -114,7 +117,8 @@ impl Layout {
                 continue;
             }
 
-            // To make way for a copy that can wait would only turn other copies into spare ones.
+            // No taker has room. While a zone is out, a shard that has its majority can wait for
+            // that zone. To make way for its copy would only turn other copies into spare ones.
             if failed_searches < FAILED_SEARCHES_MAX && !moves.is_empty() && !self.can_wait(rank) {
                 let is_made = moves.into_iter().any(|wanted| self.make_way_for(wanted, aim));
                 if !is_made {

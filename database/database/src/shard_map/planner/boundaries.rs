@@ -1,7 +1,9 @@
 //! The steps that the measure of a layout does not cover: splits, merges, and moves by load.
 //!
-//! Shards are named by their ranks, and members by their places in `Layout::shares`. The *load* of
-//! a shard or a member is its number of changes in a second.
+//! A `Layout` places the shards, its `pieces`, on the members, its `shares`. Its *measure* is the
+//! score that the planner's other moves improve (`shard_map/layout/`). A shard is named by its
+//! *rank*, its place in the map, and a member by its place in `shares`. The *load* of a shard or a
+//! member is its number of changes in a second.
 //!
 //! A move by load narrows the *gap* between the loads of its giver and its taker. If they have 1000
 //! and 200 changes, the gap is 800, and a shard with 400 would close it. A shard with more than 100
@@ -158,7 +160,8 @@ impl Situation<'_> {
         let mut after = layout.clone();
         after.make(the_move);
         let step = self.step_to(&after, Reason::Busy(giver, the_move.rank));
-        // Once it has moved, the shard must not be wanted back for the sake of the balance.
+        // The planner also evens out the members' sizes, and counts the leader's work for the log
+        // as bytes in that. If it found a move by size in the new layout, that could undo this one.
         let move_back = after.with_log_work_of(self.signals.leader).move_by_size(Aim::Balance, 0);
         move_back.is_none().then_some(step)
     }
@@ -188,7 +191,8 @@ impl Situation<'_> {
     /// The first ranks of pairs of neighbours that should be one shard, and that `fits` accepts. No
     /// two pairs overlap. A cluster keeps as many shards as a rebalance would make.
     fn small_pairs(self, layout: &Layout, mut fits: impl FnMut(usize) -> bool) -> Option<Vec<usize>> {
-        // A repair may split down to this measure, and a merge must not undo that.
+        // A repair may split any shard above the size that follows from the least quota. A merge
+        // must not undo that, so a merged shard has to stay below half of that size.
         let bytes_max = self.split_bytes(layout, layout.quotas().least) / 2;
         let is_at_rest = |shard: &Shard| {
             let sound = self.signals.members_in_condition(&shard.replicas, Condition::Sound);
@@ -243,24 +247,24 @@ fn try_to_move(layout: &mut Layout, rank: usize, own: &[usize], wanted: &[usize]
     let givers = own.iter().filter(|at| !wanted.contains(at));
     let takers = wanted.iter().filter(|at| !own.contains(at));
 
-    let made = layout.moves.len();
+    let earlier_moves = layout.moves.len();
     // The change in the number of pairs of copies that share a zone.
     let mut crowding = 0;
     for (from, to) in givers.zip(takers) {
         let the_move = Move { rank, from: Some(*from), to: *to };
         if !layout.is_harmless(the_move) {
-            layout.keep_moves(made);
+            layout.keep_moves(earlier_moves);
             return false;
         }
         crowding += layout.crowding(the_move);
         layout.make(the_move);
     }
 
-    let has_moved = layout.moves.len() > made;
+    let has_moved = layout.moves.len() > earlier_moves;
     // The first stage has the moves whose takers have room before any old replica is dropped.
     let fits = has_moved && crowding <= 0 && layout.first_stage() == layout.moves.len();
     if !fits {
-        layout.keep_moves(made);
+        layout.keep_moves(earlier_moves);
     }
     fits
 }

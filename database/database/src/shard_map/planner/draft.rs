@@ -72,7 +72,10 @@ impl Planner {
         let pieces = map.shards.iter().zip(&signals.shards).map(|(shard, seen)| forecast.piece(shard, seen));
         let pieces = pieces.collect();
 
-        // A zone that has just returned is still out, or the others would fill up in its place.
+        // A zone is *out* if none of its members takes shards freely. The layout then limits the
+        // copies that other zones take in its place. Members that have just returned may still be
+        // suspect, and take shards only if needed. Their zone stays out, because without that limit
+        // the other zones would fill up with its copies.
         let serves = |id| members.get(&id).is_some_and(|member| member.takes == Takes::Always);
         let is_zone_out = situation.lacks_a_zone(serves);
 
@@ -171,11 +174,15 @@ impl Forecast<'_> {
         let replicas = &shard.replicas;
         let copies = shard.target.len();
 
-        // An operator's move gets some time, unless it is a repair.
+        // The planner leaves an operator's plan alone for a time, the *rest*. It does not if the
+        // shard has too few sound replicas, so that the planned copy is a repair.
         let is_repair = signals.members_in_condition(replicas, Sound).count() < copies;
         let is_rest_over = is_due(Some(planner.rest_left_after_foreign_plan(situation)), ahead);
         let is_urgent = is_repair || is_rest_over;
         let is_gone = |id: &NodeId| is_due(planner.deadlines(situation, *id).absent, ahead);
+        // A *receiver* is in the target, and has yet to copy the shard. A shard without a majority
+        // gives up any member that has been absent for too long. Other shards give up only
+        // receivers, and only if it is urgent.
         let is_awaited_in_vain = |id: &NodeId| {
             let is_receiver = !replicas.contains(id);
             if lacks_majority {

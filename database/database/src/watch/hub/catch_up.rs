@@ -74,7 +74,9 @@ impl Hub {
         false
     }
 
-    /// Divides a group in two, keeping only the watches that need the very beginning of its page.
+    /// Divides a group in two, keeping only the watches that need the very beginning of its page. A
+    /// page fails only at its first revision, which the other watches are past. They stay behind,
+    /// and join a later group.
     fn halve(&self, Group { from, mut watches }: Group) -> Vec<Group> {
         watches.retain(|key| self.watch(*key).is_some_and(|watch| watch.next == from));
         // Watches with the same deferred revision, and then those of neighbouring keys, tend to
@@ -84,7 +86,9 @@ impl Hub {
         watches.chunks(half_length).map(|half| Group { from, watches: half.to_vec() }).collect()
     }
 
-    /// Whether all of a group need the same range tombstone at `from`, or the very same page.
+    /// Whether all watches of a group whose page is deferred wait for the same thing, so that its
+    /// halves would be deferred too. That is taken to be so if all of them have fallen behind
+    /// because of the range tombstone at `from`, or if all of them ask for the very same page.
     fn wait_alike(&self, group: &[WatchKey], from: Revision) -> bool {
         let watches: Vec<&Watch> = group.iter().filter_map(|key| self.watch(*key)).collect();
         let is_like_first =
@@ -113,6 +117,7 @@ impl Hub {
             candidates.min_by_key(|watch| (watch.waits_since, watch.next))
         };
         let from = chosen?.next;
+        // A page reads about `changes_max` changes at most, so it seldom spans more revisions.
         let reach = from..from + HistoryLimits::default().changes_max as Revision;
         let near = ready.into_iter().filter(|(_, watch)| reach.contains(&watch.next));
         Some(Group { from, watches: near.map(|(key, _)| key).collect() })

@@ -349,8 +349,9 @@ impl Hub {
 
         // As in etcd, the compacted revision is -1 until the first compaction.
         let compacted = if history.compacted() == 0 { -1 } else { history.compacted() };
-        // Only a negative start is refused here. A local watch with a compacted start is canceled
-        // when it tries to catch up.
+        // A negative start counts as compacted, except for -1 before the first compaction. A
+        // positive start that is compacted passes this check: a local watch is canceled when it
+        // tries to catch up, and a remote one below.
         if start_revision < 0 && start_revision < compacted {
             out.push(key.canceled(revision, WatchEnd::Compacted(compacted)));
             return;

@@ -46,7 +46,8 @@ struct RemoteWatch {
     watch: Watch,
     /// The last revision that has touched it.
     touched: Revision,
-    /// The least revision that may be reported as its progress, as in [`Stream::progress_min`].
+    /// The least revision that may be reported as its progress: the client knows that revision
+    /// already, or has asked for the progress at it.
     progress_min: Revision,
 }
 
@@ -146,6 +147,8 @@ impl Hub {
             }
         }
         for (key, mut watch) in unheld {
+            // A synced watch has all events up to `published`, but its `next` does not advance with
+            // revisions that have none for it.
             if !self.behind.contains(&key) {
                 watch.next = watch.next.max(published + 1);
             }

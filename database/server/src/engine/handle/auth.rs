@@ -139,8 +139,9 @@ impl MemberHandle {
             if is_future() {
                 self.wait_for(Consistency::Linearizable).await?;
             }
-            // This member is up to date, so the token comes from another cluster with the same key.
-            // With its high revision, no change of a password would end it.
+            // If the revision is still ahead after the wait, the token comes from another cluster
+            // with the same key. It must be refused: a change of a password ends only the tokens of
+            // earlier revisions, so this one would outlive it.
             if is_future() {
                 return Err(AuthError::OldRevision.into());
             }

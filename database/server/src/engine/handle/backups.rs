@@ -26,8 +26,9 @@ impl BackupApi for MemberHandle {
     fn time(&self, asked: TimeRequest) -> BoxFuture<'_, Result<TimeResponse, RequestError>> {
         async move {
             let view = self.view(Consistency::Linearizable).await?;
-            // A client asks for the revision of a time, or with the time `u64::MAX` for the time of
-            // a revision. The answer has the two marks around what it asks for.
+            // A client asks for the revision of a time, or for the time of a revision. It sets the
+            // other field to its maximum, so only one of these two comparisons counts. The answer
+            // has the two marks around what it asks for.
             let is_early = |mark: &Mark| mark.millis <= asked.millis && mark.revision < asked.revision;
             let (mut early, late) = times::split(&*view, is_early, 1)?;
             let now = Mark { millis: unix_millis(), revision: view.revision() };
@@ -58,8 +59,10 @@ impl BackupApi for MemberHandle {
             self.check_copy(&view)?;
             let millis = unix_millis();
 
-            // Compacted history is given only if the record of a backup retains it. With shards,
-            // each read of that history would keep it for longer.
+            // The first wanted change is that of the revision `after + 1`, and the changes of the
+            // compacted revision itself can still be read. Older history is given only if the
+            // record of a backup retains it. Otherwise, with shards, each read of that history
+            // would keep it for longer.
             if let Some(after) = wanted.after
                 && after.saturating_add(1) < view.compacted()
                 && !Record::all(&*view)?.iter().any(|record| record.holds_history && record.saved <= after)

@@ -103,8 +103,9 @@ impl MemberHandle {
 
     async fn gather(&self, query: Query, consistency: Consistency) -> Result<Read<Answer>, RequestError> {
         if consistency == Consistency::Serializable {
-            // The connection polls such a read once, and begins it anew if it has to wait. So this
-            // first poll must not give the replica a job.
+            // The connection polls such a read once, hoping for an answer at once. If the read has
+            // to wait, the connection drops it and begins it anew. A job from this first poll would
+            // thus be done twice, so the poll ends here.
             tokio::task::yield_now().await;
         }
         self.read_at_replica(|id| Job::Read { id, query, consistency }).await
@@ -132,13 +133,15 @@ impl MemberHandle {
         let id = shared.next_own_id();
         let (waiter, response) = oneshot::channel();
         let job = job(id);
-        // The job is judged by itself, whatever other reads are under way.
+        // A job is *quick* if it is small enough for the core to do on its own thread. Any other
+        // counts as a large read. The job is judged by itself, whatever other reads are under way.
         let has_large_reads = false;
         let is_large = !apply::is_quick(std::slice::from_ref(&job), has_large_reads);
         let _large = if is_large { Some(LargeRead::new(&shared.shards.large_reads)) } else { None };
         shared.clients.register([(id, Waiter::Once(waiter))]);
-        // Only the core gives jobs to the replica. It may run quick ones on its own thread, and
-        // must not find a slow one in the queue then.
+        // The job goes by way of the core, and not straight into the replica's queue. When the core
+        // does quick jobs on its own thread, it must not find a slow one in that queue. The batcher
+        // either keeps the input to submit it with others, or returns it.
         if let Some(unbatched) = shared.batcher.add(CoreInput::Work(job)) {
             let is_submitted = shared.submit([unbatched]);
             if !is_submitted {

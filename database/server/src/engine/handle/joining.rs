@@ -24,17 +24,20 @@ impl MemberHandle {
         }
     }
 
-    /// See [`MemberApi::check_revision`](crate::member_api::MemberApi::check_revision).
+    /// Checks that the member may show its revision in a status, and waits a few seconds at most
+    /// for that. See [`MemberApi::check_revision`](crate::member_api::MemberApi::check_revision).
     pub(super) async fn vouch_for_revision(&self) -> Result<(), RequestError> {
         if self.has_joined() {
             return Ok(());
         }
         let has_leader = || self.position().leader.is_some();
-        // A member that has found no leader for long does not keep its operator waiting.
+        // Without a leader, the wait counts from the member's start. So a member that has found
+        // none for long does not keep its operator waiting.
         let since = if has_leader() { Instant::now() } else { self.shared.inspection.began };
         self.wait_to_join_since(since).await;
-        // A member without a leader answers, unless its store may lack data that it has shown or
-        // that was written before it got its directory.
+        // If the member has still not joined and has a leader, it is catching up, so it refuses.
+        // One without a leader answers, unless its store may lack data that was written before it
+        // got its directory (`is_new`), or that it has shown before a crash (`may_be_behind`).
         let is_behind = has_leader() || self.shared.members.is_new() || self.shared.freshness.may_be_behind();
         // A status that reports a loss of data misleads nobody, and has the operator's advice.
         let is_refused = is_behind && !self.has_joined() && self.losses().is_empty();

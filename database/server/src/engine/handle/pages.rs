@@ -1,5 +1,9 @@
 //! Fetches all keys of a divided keyspace for a snapshot, or the latest changes of any keyspace for
 //! a continuous backup. Both end at one view's revision.
+//!
+//! They come in *pages*. Each has a part of a *span*, a range of keys, and begins at a *cursor*,
+//! the progress of that span's copy. A store notes a large deletion as one range at first, and
+//! *writes it out* for each key later. A page can have only the second form.
 
 use std::sync::Arc;
 use std::thread;
@@ -66,11 +70,13 @@ impl Pages {
     ) -> Result<Pages, RequestError> {
         let order = PageOrder::of_changes(after, view.revision());
         let pages = Pages::new(handle, view, SpanSet::default())?;
+        // The first change that is needed has the revision `after + 1`. A compaction keeps the
+        // changes at its own revision, so the history may be compacted up to there.
         Ok(Pages { order, compacted: after + 1, is_continuous: true, ..pages })
     }
 
-    /// Makes the pages end with the revision that is under way after `page`, the last one fetched.
-    /// Returns that revision.
+    /// Makes the pages end early, but not within a revision. `page` is the last one fetched, and
+    /// the revision in which the next one begins becomes the last. Returns that revision.
     pub fn end_soon(&mut self, page: &CopyPage) -> Revision {
         self.revision = self.revision.min(page.next.oldest_needed());
         self.order.end_with(self.revision);

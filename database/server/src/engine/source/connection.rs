@@ -327,8 +327,9 @@ impl Connections {
         Ok(connection)
     }
 
-    /// The shared connection to the source, if it is open. A change must leave at once, while its
-    /// permission is fresh.
+    /// The shared connection to the source, if it is open. This is for changes. Their sender has
+    /// just checked that the phase of the move allows them, and that check would grow old while a
+    /// connection was being opened.
     pub fn shared_if_open(&self) -> Result<Arc<Connection>, MoveError> {
         let Some(connection) = self.current() else {
             return Err(MoveError::NotSent("the connection to the source is lost".to_owned()));

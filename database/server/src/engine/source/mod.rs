@@ -7,7 +7,8 @@
 //!
 //! Most calls use one *shared* connection, which prefers the source's leader. A hash and a snapshot
 //! open one of their own, which prefers a follower. The *copy* is this cluster's copy of the
-//! source's data.
+//! source's data. A *checked* connection is refused if it leads to another cluster id than the one
+//! that the move has recorded.
 
 mod clients;
 mod connection;
@@ -468,6 +469,7 @@ impl Source for Etcd {
                 self.exchange_at(follower, VERY_LONG, request).await?;
             return Ok(SourceHash { cluster_id: header.cluster_id, hash, revision, compacted });
         }
+        // This read only brings the follower up to date.
         self.revision_at(follower).await?;
         let found =
             call!(self, follower, VERY_LONG, MaintenanceClient.hash_kv(pb::HashKvRequest { revision: 0 }))?;
@@ -510,8 +512,9 @@ impl Source for Etcd {
         } else {
             USUAL
         };
-        // A sign of life may go to any cluster at the address. A primary that was restored has
-        // another id, and must learn of its standby all the same.
+        // A *sign of life* only shows that this standby leads, so it may go to any cluster at the
+        // address. A primary that was restored has another id, and must learn of its standby all
+        // the same.
         let to = if request.is_sign_of_life() {
             self.connections.shared_unchecked().await?
         } else {

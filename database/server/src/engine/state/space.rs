@@ -66,10 +66,12 @@ impl Space {
         let generations = fs::read_dir(&store).into_iter().flatten().flatten();
         let values: u64 = generations.map(|entry| bytes_on_disk(&entry.path().join("values"))).sum();
         let files = bytes_on_disk(&store);
-        // These bytes are soon free again: the copy that a merge has written so far, and the files
-        // that only readers keep.
+        // These bytes are soon free again, so they count as room for the copy: what a merge has
+        // written so far, and the files that only readers keep.
         let transient = files.saturating_sub(views.size_bytes());
         let tables = files.saturating_sub(values);
+        // `tables` includes dead data, and the live bytes include the value files. Neither of these
+        // is copied, so the lower figure is the better estimate.
         let copy = tables.min(views.live_bytes());
         self.files_bytes.store(files, Ordering::Relaxed);
         self.copy_bytes.store(copy.saturating_sub(transient), Ordering::Relaxed);

@@ -157,10 +157,12 @@ impl Greeter for Admission {
         let peer = NodeId(id);
         let Shared { members, lives, recovery, .. } = &*self.shared;
         let greeting = Greeting::decode(&mut greeting).ok_or("its greeting is of an unknown version")?;
-        // A peer that is unknown here may bring a newer roster that includes it.
+        // A peer that is unknown here may bring a newer roster that includes it. `learn` adopts a
+        // roster only if it is newer, and returns whether it has.
         let is_member = members.with_peers(|peers| peers.members().contains_key(&peer));
         if !is_member && !members.learn(greeting.roster.clone()) {
-            // The transport refuses it as unknown.
+            // The peer stays unknown, so the guard has nothing to judge. `Ok` does not admit it:
+            // the transport checks next whether it knows the peer, and refuses it.
             return Ok(());
         }
 
@@ -172,6 +174,8 @@ impl Greeter for Admission {
             recovery.hear(peer, greeting.standing);
         }
         self.follow(peer, verdict)?;
+        // The roster of a known peer is adopted only here, once the guard has admitted that peer.
+        // For an unknown peer this repeats the call above, and changes nothing.
         members.learn(greeting.roster);
         if is_member {
             Ok(())

@@ -22,7 +22,8 @@ pub const SCRUB_BYTES_PER_SECOND: u64 = 16 << 20;
 const FIRST_PASS_AFTER: Duration = Duration::from_secs(5);
 /// The shortest pause between two passes.
 const PAUSE_MIN: Duration = Duration::from_secs(30);
-/// A pause is this many times as long as the pass before it, to keep the cost of a put low.
+/// A pause is this many times as long as the pass before it. Puts share the disk and the processor
+/// with a pass, so passes take only a small part of the time.
 const PAUSE_PER_PASS: u32 = 14;
 /// How often a pause checks whether damage was found elsewhere.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
@@ -158,8 +159,8 @@ impl<'a> Pass<'a> {
         Ok(())
     }
 
-    /// Reads the store again, for the values that a damaged table has hidden. Its blocks should be
-    /// gone by now.
+    /// Reads the store again, for the values that a damaged table has hidden, and waits for their
+    /// repair. The pass has waited for the repair of that table, so it should be readable by now.
     fn read_skipped_values(&mut self) {
         if self.read_store().is_err() || self.has_skipped_values {
             self.report.problems.push("a damaged table has kept the pass from reading all values".to_owned());
@@ -173,7 +174,8 @@ impl<'a> Pass<'a> {
             let file = file.display();
             tracing::warn!(%file, "a file is damaged; check the disk. docs/operate/recovery.md says how the next start repairs it");
             self.report.problems.push(format!("{file} is damaged, and only the next start can repair it"));
-            // The file may belong to the log. A durable store no longer needs the damaged entries.
+            // The file may belong to the log. A start needs only the entries that are not durable
+            // in the store, so making the store durable may spare it the damaged ones.
             self.shared.core.enqueue([CoreInput::Work(Job::Persist { id: None })]);
             self.count(0, 1);
         }

@@ -40,6 +40,8 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
             if has_compacted || is_stuck {
                 reserve.release_bytes();
             }
+            // The reserve also has inodes. Some are freed if the disk has hardly any left, and more
+            // if the store is stuck.
             reserve.balance_inodes(is_stuck);
         }
 
@@ -48,6 +50,9 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
             store.release_files();
             space.measure_files(data_dir, &store.views);
             space.check_mounts(data_dir);
+            // This call also runs on a disk that is not full, and refills the reserve's inodes. It
+            // does not undo the call above: it takes inodes only if more are free than the member
+            // needs for its work, and `is_stuck` only sets how many may be freed.
             let is_stuck = false;
             reserve.balance_inodes(is_stuck);
             if let Err(error) = reserve.keep()
@@ -66,7 +71,8 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
     }
 }
 
-/// The time in which a disk cannot become full, within the bounds of a pause.
+/// The time in which a disk cannot become full, within the bounds of a pause. `spare_bytes` is how
+/// much more it can take before it counts as full.
 fn time_to_fill(disk: DiskSpace, spare_bytes: u64) -> Duration {
     let mut millis = spare_bytes / FILLED_BYTES_PER_MS;
     // Some file systems report no number of inodes.

@@ -198,6 +198,8 @@ impl EngineState {
         // The calls below lock `status`, and no thread may do that while it holds `visible`.
         drop(visible);
 
+        // A backlog begins at half of this limit. The limit grows by twice the extra bytes, so that
+        // its half stays as far above the size for a flush as in a small store.
         let memtable_max = memtable_max + 2 * extra_bytes;
         self.is_backlogged.store(bytes >= memtable_max / 2, Ordering::Relaxed);
         if is_due {

@@ -87,7 +87,8 @@ struct Prepared {
 
 impl FjallKv {
     /// See [`Kv::excise`](super::Kv::excise). `record` gives the batch that records the lost spans.
-    /// Returns false if it has to wait for room.
+    /// Returns false if it has to wait for room. A failed preparation is only noted in the old
+    /// generation, and the result is true then too.
     pub(super) fn excise_tables(&mut self, record: RecordLoss<'_>, keep: Keep) -> Result<bool, KvError> {
         let old = Arc::clone(self.state.tables().generation());
         let broken = broken_tables(&old);
@@ -110,7 +111,8 @@ impl FjallKv {
         drop(broken);
 
         self.background.stop();
-        // A merge may have ended meanwhile.
+        // A merge may have ended meanwhile, and replaced tables. So `prepare` lists the broken ones
+        // again.
         self.state.install_compacted(&old);
         match self.prepare(&old, keep) {
             Ok(Some(prepared)) => self.switch_to(prepared, &old, record)?,
@@ -171,6 +173,7 @@ impl FjallKv {
             hide_older(&generation, table, &mut changes)?;
             lost.extend(table.lost.iter().flat_map(by_space));
         }
+        // The changes in memory are newer than any lost block, so they come after the tombstones.
         let visible = self.state.snapshot();
         for write in visible.flushing.iter().chain([&visible.memtable]).flat_map(Memtable::writes) {
             changes.push(write.space, write.key, write.value);
@@ -183,6 +186,8 @@ impl FjallKv {
             || generation.lacks_value_files(visible.tables.files())
             || self.state.originals().count() > 0;
         if keeps_old {
+            // The changes in memory thus go to both generations: here to the old one, and later to
+            // the new.
             self.flush_all(old)?;
         }
         Ok(Prepared { number: self.newest, generation, changes, lost, keeps_old })
@@ -223,9 +228,11 @@ impl FjallKv {
 
         sync_directory(&self.directory)?;
         if keeps_old {
-            // The mark names the old generation as an original. Once it exists, an opening takes
-            // the new generation for the live one, so its files must stay even if `CURRENT` fails.
-            // Those of a retired generation are removed when it is dropped.
+            // A new generation removes its files when it is dropped, unless `keep_files` was
+            // called. `make_live` calls that too, but too late for this case. The mark names the
+            // old generation as an original, and once it exists, an opening takes the new one for
+            // the live one. So the new files must stay from here on, even if `CURRENT` is never
+            // changed.
             generation.keep_files();
             mark(generation.path(), self.format.live())?;
         }

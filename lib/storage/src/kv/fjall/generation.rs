@@ -364,7 +364,8 @@ impl Generation {
             run.finish()
         })?;
 
-        // A compaction may have determined the size meanwhile.
+        // A merge of all tables may have determined the size anew during the write. So the growth
+        // is added to the present size, instead of storing the `live_bytes` from above.
         let grown = |live: u64| (live != UNKNOWN).then(|| live.saturating_add_signed(growth));
         let _ = self.live_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, grown);
         Ok(())
@@ -380,8 +381,8 @@ impl Generation {
     /// Runs the next compaction that the levels need, if there is one.
     pub fn compact(&self) -> Result<(), KvError> {
         let Some(strategy) = self.verify_next_merge()? else { return Ok(()) };
-        // `SeqNo::MAX` lets the merge drop all old versions of a key: readers hold on to their
-        // tables.
+        // `SeqNo::MAX` lets the merge drop all old versions of a key. No reader needs them in the
+        // new tables, because each reader keeps the tables with which it began.
         self.write("merging tables", |tree| tree.compact(Arc::new(strategy), SeqNo::MAX))
     }
 
@@ -568,9 +569,11 @@ impl Generation {
         let folder = self.tree().tree_config().path.as_path();
         let alone = match self.writing.try_write() {
             Ok(alone) => alone,
-            // The files of the other writer look like leftovers, so the removal has to wait. But a
-            // wrong pointer must be put right at once, so then this waits for the lock.
+            // Another flush or merge is writing, and its unfinished files look like leftovers. So
+            // the removal is left to a later call.
             Err(_) if is_pointer_at(folder, self.version()) => return Ok(()),
+            // The failed attempt may have moved the pointer to its own manifest, which the next
+            // attempt would overwrite. That must be put right first, so this waits for the lock.
             Err(_) => self.writing.write().unwrap_or_else(PoisonError::into_inner),
         };
 

@@ -223,7 +223,9 @@ impl BackgroundJob {
 
         let snapshot = state.snapshot();
         let effect = snapshot.tables.effect(&snapshot.memtable.writes());
-        // The memtable's large values will not be in the tables, so the growth may be too high.
+        // `growth` is the change of the live bytes that a flush would make, and `released` the
+        // bytes of large values that it would make dead. The memtable's large values will not be in
+        // the tables, so the growth may be too high.
         let is_worthwhile = self.generation.is_full_merge_worthwhile(effect.growth)
             || self.collector.is_due(&snapshot.tables, effect.released);
         if !is_worthwhile {
@@ -235,6 +237,11 @@ impl BackgroundJob {
 
     /// A step of the compactor: one merge, which is of all tables if that is requested or
     /// worthwhile.
+    ///
+    /// `install_compacted` shows merged tables to readers, and is called twice. The call after the
+    /// merge does nothing if the new tables include a flush that is not installed yet, and the
+    /// flusher may then install tables from before the merge. The call at the beginning of the next
+    /// step makes up for that.
     fn compact(&mut self, state: &EngineState) -> Next {
         state.install_compacted(&self.generation);
         let before = self.generation.version();

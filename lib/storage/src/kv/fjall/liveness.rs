@@ -83,6 +83,9 @@ pub struct Usage {
 }
 
 impl LivenessScan {
+    /// Begins a scan. It also drops the pointers that the writer has noted for the next flush
+    /// (`read_tails.rs`). One of them may come from an older version, and a flush that copied it
+    /// could revive a tail that this scan finds dead.
     pub fn of(tables: Arc<Tables>) -> Self {
         tables.generation().values().read_tails.begin_scan(tables.version());
         Self { tables, cursor: Cursor::default(), marks: FxHashMap::default() }

@@ -216,7 +216,8 @@ impl Live {
             point_to(directory, self.number, self.separates_values)?;
         }
 
-        // A crash may have come just after the last original was released.
+        // `CURRENT` also says whether there are originals. This corrects that, if a crash has come
+        // just after the last one was released.
         format.update()?;
         // A `CURRENT` whose sync has failed could still go back to another generation.
         sync_directory(directory)?;
@@ -244,8 +245,12 @@ fn misnaming(directory: &Path, found: Current, first: Option<u64>) -> KvError {
     }
 }
 
-/// The generation that has taken over from this one, and keeps it as an original. It was complete
-/// before it got that mark. Attempts that have failed since then only have a copy of the mark.
+/// The generation that has taken over from this one, and keeps it as an original.
+///
+/// A repair makes a new generation from a copy of the live one, with all its marks. Only when the
+/// new one is complete does it get a mark for the live one, which is then its highest mark. A later
+/// repair that has failed before that point has left a copy with the same highest mark, but under a
+/// higher number. So the successor is the first match among the ascending `numbers`.
 fn successor_of(directory: &Path, numbers: &[u64], original: u64) -> Option<u64> {
     let is_successor = |number: &u64| {
         marked(&generation_path(directory, *number)).is_ok_and(|marks| marks.last() == Some(&original))

@@ -4,10 +4,14 @@
 //! The store reads a version before it moves it to the space `Past`. If it knows the place, the
 //! flush neither searches for the tail nor writes it again.
 //!
-//! A liveness scan (`liveness.rs`) relies on a dead tail never getting a pointer again. So no place
-//! is kept from tables that are older than those of the last scan. All places are dropped when a
-//! value is found damaged, so that the flush checks them, and writes a sound copy from memory if it
-//! has to.
+//! A *liveness scan* (`liveness.rs`) reads one version of the tables. A tail to which they have no
+//! pointer is *dead*, and its space may be freed, so it must never get a pointer again. A place
+//! that was read from older tables may be that of a dead tail, and the flush would make a pointer
+//! from it. So no place is kept from tables that are older than those of the last scan.
+//!
+//! The flush trusts these places, because their tails were sound when they were read. So all places
+//! are dropped when a value is found damaged. The flush then checks each tail, and writes a sound
+//! copy from memory if it has to.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

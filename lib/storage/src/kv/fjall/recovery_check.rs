@@ -240,7 +240,8 @@ struct Lock(File);
 impl Lock {
     fn acquire(path: &Path) -> Result<Self, KvError> {
         let file = File::options().read(true).write(true).open(path).map_err(|error| match error.kind() {
-            // It is not created here: a running process may hold the one that was removed.
+            // It is not created here: a running process may hold the one that was removed. The
+            // damage becomes a mend, which only a caller with its own lock accepts (`open.rs`).
             io::ErrorKind::NotFound => file_damage(
                 path,
                 "it is missing; make sure that no process uses the store, and create it as an empty file",

@@ -97,6 +97,8 @@ pub fn flush(
         values.ledger().add(file.number, file.bytes);
     }
 
+    // `effect.released` estimates the bytes of the tails that lose their last pointer. The ledger
+    // adds these up, and a large sum makes the collector scan for dead tails.
     let effect = tables.effect(&writes);
     let ledger = (totals == Totals::Write).then(|| values.ledger().encode(effect.released));
     let newest_before = generation.newest();
@@ -109,13 +111,17 @@ pub fn flush(
     for file in &new_files {
         values.ledger().note_failure(file.number, newest_before);
     }
+    // A flush that reports an error may still have left a table on disk that points into the new
+    // files. That is ruled out if the newest entry is the one from before the flush, and would be
+    // after a crash too.
     if generation.is_settled_at(newest_before) {
         // The flush has failed for good, so its files go. Otherwise each attempt on a full disk
         // would leave another one.
         values.ledger().discard_failed(newest_before);
         let _ = values.remove_obsolete(usize::MAX);
     } else {
-        // A crash may still bring the table back. The files are left to a later attempt, or a scan.
+        // A crash may still bring the table back, so the files are left to a later attempt, or to a
+        // scan. They count as released, which brings that scan nearer.
         values.ledger().released_bytes += new_files.iter().map(|file| file.bytes).sum::<u64>();
     }
     result
@@ -157,8 +163,9 @@ struct Separator<'a> {
 impl Separator<'_> {
     /// Gives the memtable's writes the form that they have in a table.
     fn separate(&mut self, layout: Option<Layout>, writes: &mut [Write]) -> Result<(), KvError> {
-        // The newest versions come first and in the order of their keys: lists read them so, and
-        // neighbouring keys have the most similar values.
+        // The writes are sorted by space and key, and begin with those of `Log`. These are handled
+        // last, so that the value file has the newest versions first and in the order of their
+        // keys: lists read them so, and neighbouring keys have the most similar values.
         let (log, rest) = writes.split_at_mut(writes.partition_point(|write| write.space == Space::Log));
         if rest.iter().flat_map(|write| &write.value).any(|value| value.len() >= TAIL_BYTES_MIN) {
             self.placed_tails.reserve(rest.len());
@@ -219,7 +226,9 @@ impl Separator<'_> {
         }
 
         let pointer = match space {
-            // An entry of `Log` in the memtable hides the one in the tables.
+            // The name is the key of the change in `Log` that wrote this version. If the memtable
+            // has an entry with that key, it hides the one in the tables, whose pointer must not be
+            // used.
             Space::Current if !self.log_keys.contains(&name) => self.stored(Space::Log, &name)?.tail?,
             Space::Past => *self.superseded_tails(layout, tail.len()).get(&name)?,
             _ => return None,

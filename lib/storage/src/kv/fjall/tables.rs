@@ -48,8 +48,10 @@ const SAMPLED_FRACTION: u64 = 16;
 const SAMPLES_MIN: u64 = 256;
 /// A store is large if it has the size of so many memtables.
 const LARGE_STORE_MEMTABLES: u64 = 32;
-/// How many times larger the memtable of a large store is. It is below `MEMTABLES_MAX`, so a writer
-/// never waits for a flush that is not due.
+/// How many times larger the memtable of a large store is.
+///
+/// It must be below `MEMTABLES_MAX`, the multiple at which the writer of a small store waits for a
+/// flush. The store may become large during that wait, and the flush must still be due then.
 const LARGE_MEMTABLE_FACTOR: u64 = 5;
 
 /// The tables of a version. They keep their files on disk.
@@ -183,7 +185,9 @@ impl Tables {
     /// How many times larger than usual the memtable above them may be.
     ///
     /// A memtable becomes a much smaller table, and for each such table a large store rewrites many
-    /// times as much in merges. So it flushes less often, unless it may use only little memory.
+    /// times as much in merges. So it flushes less often, unless it may use only little memory. The
+    /// limit for filters and indexes, `pinned_bytes`, is the measure of that: the larger memtable
+    /// must not exceed it.
     pub fn memtable_factor(&self) -> u64 {
         let usual = self.generation.table_bytes();
         let limits = self.generation.format().limits();
@@ -287,7 +291,8 @@ impl Tables {
     pub fn value(&self, space: Space, key: &[u8], stored: Stored) -> Result<Bytes, KvError> {
         let pointer = stored.tail;
         let note = |error| {
-            // The next flush must not trust the places of earlier reads (`read_tails.rs`).
+            // A flush reuses the places of tails that were read lately (`read_tails.rs`). These may
+            // be damaged too, so they are dropped, and the next flush checks the tails itself.
             self.generation.values().read_tails.take();
             self.generation.found().note_value(space, key, pointer, name_value(error, space, key))
         };

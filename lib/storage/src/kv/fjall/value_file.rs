@@ -91,8 +91,11 @@ impl Folder {
     }
 
     /// Whether a file is here, or can be linked from a preserved generation (`originals.rs`), which
-    /// this then does. An excision leaves out the files that are missing or unreadable while it
-    /// runs.
+    /// this then does.
+    ///
+    /// An *excision* cuts out damaged blocks by making a new generation of links to the old one's
+    /// files. It leaves out the files that are missing or unreadable while it runs. If such a file
+    /// comes back, it is therefore only in the preserved generation.
     pub fn has_or_links(&self, number: u64) -> bool {
         self.file_path(number).symlink_metadata().is_ok() || self.link_from_original(number)
     }

@@ -1,6 +1,10 @@
 //! Gets past a waiting entry with the data of members that have applied it (rule 6 of the
 //! [repairs](super)): by the snapshot of one of them, or by a recovery in a new directory.
 //!
+//! An entry *waits* when it needs data that this member's store has lost. In a *round*, the store
+//! asks the other members each of its questions for that data once. A member that cannot help says
+//! whether it is sound, and how far it has applied the log.
+//!
 //! A recovery gives up this member's data directory and its vote. So it needs a proof that the
 //! directory is *spare*: sound members hold all its keys, and can elect a leader without it.
 //!
@@ -75,7 +79,8 @@ impl SoundCopySearch {
     /// Decides whether the `round` proves that this member may recover. `sound` are the sound
     /// members that have applied the `entry`.
     fn review_proof(&mut self, host: &impl Host, round: &Round, sound: Vec<NodeId>, entry: Index) {
-        // Damaged members recover in the order of their ids.
+        // Damaged members recover in the order of their ids. So it is this member's turn if each
+        // other one is either sound and past the entry, or damaged and has a higher id.
         let waits_for_me = |id: NodeId, peer: Standing| id > host.config().me && !peer.is_sound;
         let is_my_turn = round.all_say(|id, peer| is_sound_and_past(peer, entry) || waits_for_me(id, peer));
         if sound.is_empty() || !is_my_turn || !can_others_elect(host) {
@@ -95,8 +100,11 @@ impl SoundCopySearch {
 
     /// Whether the `sound` members are proven to hold all keys of this one.
     ///
-    /// A peer may have found its own damage only by this question, and its last report may be from
-    /// before the loss of its disk. So only a later round and later reports are a proof.
+    /// One round can mislead in two ways. A peer may call itself sound, although its attempt to
+    /// answer has just run into damage of its own. And its last report may name keys that it has
+    /// lost with its disk since. So the first round for an `entry` only notes its time. A later
+    /// round is a proof if the peers that are still sound, and have reported after that time, hold
+    /// all keys.
     fn confirm_reports(&mut self, host: &impl Host, mut sound: Vec<NodeId>, entry: Index) -> bool {
         let Some(spare) = self.seems_spare.filter(|spare| spare.entry == entry) else {
             self.seems_spare = Some(SeemsSpare { entry, since: host.report_time() });

@@ -10,7 +10,8 @@
 //! keeps their responses. These decide the *tolerance*, which says what an operation does at lost
 //! data. With `Strict` it fails. With `Lenient` it goes on if its effect is that in a sound store.
 //! With `LastCopy` it also replaces keys that may be missing. With `Refusing` it is refused if it
-//! still depends on the data.
+//! still depends on the data. Sweeps go by the tolerance that is stored in the host's impairment.
+//! The entry that waits gets one of its own in each attempt, as the argument of `resume`.
 //!
 //! The members agree on a refusal through `stuck_at`, which each sends with its responses: the last
 //! entry at which it was stuck with no hope of the data. Unless a member decides alone, it refuses
@@ -70,12 +71,13 @@ impl Questions {
                 self.handle_stuck(host, applier, &entry, has_round_just_ended, out);
             }
         } else if has_round_just_ended {
-            // Only sweeps and watches wait, and they go by the tolerance that was just set.
+            // Only sweeps and watches wait, and they go by what `tolerate_loss` has just set.
+            // `Strict` does not undo that: it would apply only to a waiting entry.
             resume(host, applier, Tolerance::Strict, out);
         }
 
-        // Another step is due at once if a later entry waits now, or if new damage was found, which
-        // has reset the tolerance.
+        // Another step is due at once if a later entry waits now, or if new damage was found.
+        // `tolerate_loss` never sets `Strict`, so that value shows that new damage has reset it.
         let is_stalled = host.impairment().is_stalled();
         let has_advanced = host.applied() >= applied_before.next();
         let has_new_damage = host.impairment().tolerance == Tolerance::Strict;
@@ -118,8 +120,8 @@ impl Questions {
         resume(host, applier, tolerance, out);
 
         if !has_round_just_ended && host.applied() < entry.index {
-            // Nothing has changed, so upkeep and watches stay paused. Otherwise they would meet the
-            // same damage in every idle step.
+            // `resume` has lifted the pauses of upkeep and watches. But nothing has changed, so
+            // they are put back. Otherwise that work would meet the same damage in every idle step.
             host.impairment_mut().pauses_upkeep |= paused_upkeep;
             host.impairment_mut().pauses_watches |= paused_watches;
         }
@@ -159,8 +161,9 @@ impl Questions {
         // An entry that may have been applied before is never refused.
         let is_first_time = host.first_outcome(entry.index) == FirstOutcome::None;
         let is_final = is_first_time && self.is_loss_final(host);
-        // The others learn of `stuck_at` from this member's responses. They must all have got past
-        // its former value before that is replaced.
+        // The others learn of `stuck_at` from this member's responses. One that is still stuck at
+        // the former entry can refuse it only while this member names it. So the value is replaced
+        // only when they have all got past that entry.
         let has_passed_former = |_, peer: Standing| peer.applied >= self.stuck_at;
         if is_final && self.failed_questions.round().all_say(has_passed_former) {
             self.stuck_at = entry.index;

@@ -100,7 +100,8 @@ impl Reporter {
         reporter
     }
 
-    /// Call this after each job, which began at `now`.
+    /// Logs and publishes what a job has changed, and from time to time tells the replica of a
+    /// divided keyspace how full the disk is. Call this after each job, which began at `now`.
     pub fn follow(&mut self, replica: &mut Replica<Engine>, shared: &Shared, now: Instant) {
         if let Some(reason) = replica.take_last_step() {
             let name = |id| match replica.attributes().get(&id) {
@@ -115,7 +116,10 @@ impl Reporter {
         }
 
         let map = replica.shard_map();
-        // The entry that divides the keyspace may wait for a repair, whose job then applies it.
+        // Readers assume that this member holds all keys while this flag is unset. So it is set
+        // before each job whose entries may divide the keyspace, and is unset here if they have
+        // not. But in a damaged store such an entry may still wait. The job that repairs the store
+        // then applies it without setting the flag, so the flag stays set while there is damage.
         shared.shards.set_may_be_divided(map.is_divided() || replica.is_damaged());
         let has_changed = map.version != self.map.version;
         if has_changed {

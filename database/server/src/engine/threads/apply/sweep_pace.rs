@@ -2,10 +2,12 @@
 //! for it. The size of a step is the number of compacted changes that it removes.
 //!
 //! Removing a change takes microseconds if its blocks are in memory, and a hundred times as long if
-//! they are on a slow disk. So the size of a step follows from the time of the last ones. A step
-//! may always take twice as long as the jobs before it, or the history would outgrow its removal
-//! under a heavy load. It also has at least two changes for each entry of those jobs, because its
-//! measured time includes the replica's other upkeep.
+//! they are on a slow disk. So the size of a step follows from the time of the last ones.
+//!
+//! Under a heavy load the history must not outgrow its removal, so a step has two lower bounds. It
+//! may always take twice as long as the jobs since the last step. But the measured time of a step
+//! includes the replica's other upkeep, so a change may seem slower than it is, and too few would
+//! fit. So a step also has at least two changes for each entry of those jobs.
 
 use std::time::Duration;
 
