@@ -279,17 +279,9 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
     let attempt = async |step: &mut Step| {
         let request = transaction(step);
         let mut kv = client::kv(channel.clone());
-        let answer = match client.within_command_timeout(kv.txn(request.clone())).await {
-            Ok(Ok(answer)) => answer.into_inner(),
-            // The lease has ended since the preview.
-            Ok(Err(status)) if is_lease_gone(status.message()) => {
-                step.fate = Fate::IsOvertaken;
-                return Ok(());
-            }
-            Ok(Err(status)) if is_too_large(status.message()) => {
-                step.fate = Fate::IsTooLarge;
-                return Ok(());
-            }
+        let outcome = match client.within_command_timeout(kv.txn(request.clone())).await {
+            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Err(status)) if let Some(fate) = fate_of_refusal(status.message()) => Err(fate),
             Ok(Err(status))
                 if !client::is_lost_connection(&status) && !client::is_cured_by_login(status.message()) =>
             {
@@ -297,13 +289,13 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
             }
             // After a timeout, a lost connection or a refused token, the call is repeated with
             // failover and login. The transaction's comparison makes that safe.
-            _ => {
-                let repeat = async |other| match client::kv(other).txn(request.clone()).await {
-                    // An empty answer counts as a failed comparison.
-                    Err(status) if is_lease_gone(status.message()) => Ok(TxnResponse::default().into()),
-                    answer => answer,
-                };
-                client.call(Repeat::Allowed, repeat).await?
+            _ => repeat(client, &request).await?,
+        };
+        let answer = match outcome {
+            Ok(answer) => answer,
+            Err(fate) => {
+                step.fate = fate;
+                return Ok(());
             }
         };
         let revision = answer.header.unwrap_or_default().revision;
@@ -325,8 +317,28 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
     show_while(|| format!("{} of {total} keys", done.get()), run_until_failure(writes)).await
 }
 
-fn is_lease_gone(message: &str) -> bool {
-    message.ends_with("lease not found")
+/// Sends a step's transaction until it is answered, or refused for a reason of its own.
+async fn repeat(client: &Client, request: &TxnRequest) -> Result<Result<TxnResponse, Fate>, Failure> {
+    let send = async |channel| match client::kv(channel).txn(request.clone()).await {
+        Ok(answer) => Ok(answer.map(Ok)),
+        Err(status) => match fate_of_refusal(status.message()) {
+            Some(fate) => Ok(Err(fate).into()),
+            None => Err(status),
+        },
+    };
+    client.call(Repeat::Allowed, send).await
+}
+
+/// The fate of a step that the cluster has refused, if the reason concerns only that step.
+fn fate_of_refusal(message: &str) -> Option<Fate> {
+    if message.ends_with("lease not found") {
+        // The lease has ended since the preview.
+        Some(Fate::IsOvertaken)
+    } else if is_too_large(message) {
+        Some(Fate::IsTooLarge)
+    } else {
+        None
+    }
 }
 
 /// Runs several writes at a time, and returns the first failure. No write begins after it, but
