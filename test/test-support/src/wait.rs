@@ -79,21 +79,26 @@ pub fn wait_until(mut condition: impl FnMut() -> bool) {
     wait_for(|| condition().then_some(()).ok_or_else(|| "the condition never held".to_owned()));
 }
 
-#[test]
-fn a_wait_ends_with_the_first_success_or_the_last_problem() {
-    let mut results = [Err("early"), Ok(1), Ok(2)].into_iter();
-    assert_eq!(Wait::up_to(PATIENCE).retry(|| results.next().unwrap()), Ok(1));
-    let mut looks = 0;
-    let failed: Result<(), u32> = Wait::up_to(3 * PAUSE).retry(|| {
-        looks += 1;
-        Err(looks)
-    });
-    assert_eq!(failed, Err(looks));
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-#[test]
-fn an_error_of_a_condition_ends_the_wait_at_once() {
-    let mut results = [Ok(false), Err("gone"), Ok(true)].into_iter();
-    assert_eq!(Wait::up_to(PATIENCE).until(|| results.next().unwrap()), Err("gone"));
-    assert_eq!(Wait::up_to(Duration::ZERO).until(|| Ok::<bool, ()>(false)), Ok(false));
+    #[test]
+    fn a_wait_ends_with_the_first_success_or_the_last_problem() {
+        let mut results = [Err("early"), Ok(1), Ok(2)].into_iter();
+        assert_eq!(Wait::up_to(PATIENCE).retry(|| results.next().unwrap()), Ok(1));
+        let mut looks = 0;
+        let failed: Result<(), u32> = Wait::up_to(3 * PAUSE).retry(|| {
+            looks += 1;
+            Err(looks)
+        });
+        assert_eq!(failed, Err(looks));
+    }
+
+    #[test]
+    fn an_error_of_a_condition_ends_the_wait_at_once() {
+        let mut results = [Ok(false), Err("gone"), Ok(true)].into_iter();
+        assert_eq!(Wait::up_to(PATIENCE).until(|| results.next().unwrap()), Err("gone"));
+        assert_eq!(Wait::up_to(Duration::ZERO).until(|| Ok::<bool, ()>(false)), Ok(false));
+    }
 }

@@ -180,7 +180,7 @@ async fn follow(
     }
 }
 
-/// What the surveys of a plan have shown so far.
+/// What each survey of a plan has shown so far.
 struct Progress {
     /// The work that was left at the last survey.
     remainder: Remainder,
