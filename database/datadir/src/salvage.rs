@@ -282,7 +282,8 @@ impl SoundParts {
         // A table that is left out whole is not reported as a loss. `open_best` uses such a store
         // only if the log can bring back the table's changes.
         let lost = if keeps_blocks { &lost[..] } else { &[] };
-        // `reconcile` raises the store's revision to that of its newest key, if it is lower.
+        // `reconcile` raises the store's revision to that of its newest key or change, if it is
+        // lower.
         let (revision_fitted_keys, left_out) =
             if tables.is_empty() { (true, Vec::new()) } else { store.reconcile(lost)? };
 

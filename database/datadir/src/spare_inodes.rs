@@ -2,8 +2,8 @@
 //!
 //! The next segment of the log, each flush and each start create files, and another program may
 //! have taken all inodes. Such a program would also take those that the member frees. So a member
-//! frees a few at a time, at most 16. While it runs it keeps at least half of its 96, which is
-//! enough for three starts.
+//! frees a few at a time, at most 16. It holds up to 96. Only a start or a defragmentation goes
+//! below half, which is enough for three starts.
 
 use std::fs;
 use std::path::PathBuf;

@@ -489,7 +489,7 @@ impl Links {
         // If the guard has accepted one life of the peer and does not admit this one, this may be a
         // copy of a node that still runs. It must not take over that node's address before the
         // guards have met, so its address counts only as hearsay. If the guard has accepted no life
-        // of the peer yet, there is no such address to protect.
+        // of the peer since this node started, there is no such address to protect.
         if self.admits(from, envelope) || self.has_yet_to_meet(from) {
             self.heard(from, source, envelope);
         } else {

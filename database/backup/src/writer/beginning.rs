@@ -238,8 +238,8 @@ async fn announce(
     let settings = adopt_settings(job, line, wanted).await?;
     claim_number(job, line).await?;
     register(job, record).await?;
-    // `register` has replaced the former line's record only if that has the same `place`, which
-    // includes the host's name. A record from another host would stay and age.
+    // `register` has replaced the former line's record only if that has the same `place`, which for
+    // a directory includes the host's name. A record from another host would stay and age.
     if let Some(former) = origin.known_line {
         cluster::records(job.client, Some(RecordChange::Forget(former.id))).await?;
     }

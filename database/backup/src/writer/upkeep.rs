@@ -5,8 +5,9 @@
 //! A hash of the keys is saved after each snapshot, and then once per `--hash-every`.
 //!
 //! The cluster keeps a *record* of the last revision that the writer has fetched. A record that is
-//! behind the files means that the cluster has lost history. So a snapshot or a hash is stored only
-//! once the record has reached its revision, and `wait_until_recorded` waits for that.
+//! behind the files means that the cluster has lost history. So any file, including a snapshot or a
+//! hash, is stored only once the record has reached its revision, and `wait_until_recorded` waits
+//! for that.
 
 use std::time::Duration;
 

@@ -77,9 +77,9 @@ pub(super) async fn run(host: &impl Host) {
         loop {
             let mut leader = leader();
             let began = host.now();
-            // The rest after an attempt is as long as the attempt, or a multiple of that. The first
-            // attempt includes the wait for the other members, so its time must not be multiplied.
-            // A note on the topic shows that there was an earlier one.
+            // The rest after an attempt is, within bounds, as long as the attempt, or a multiple of
+            // that. The first attempt includes the wait for the other members, so its time must not
+            // be multiplied. A note on the topic shows that there was an earlier one.
             let is_repeated = host.progress().state.notes.contains_key(TOPIC);
             let result = leader.copy(&mut attempts).await;
 

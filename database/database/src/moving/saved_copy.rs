@@ -63,8 +63,8 @@ impl<H: Host> Leader<'_, H> {
     pub async fn save_copy(&self) -> Result<(), MoveError> {
         let own = self.progress()?;
         // Version 0.1.4 can read neither `Step::Saved` nor the step that notes the witness in this
-        // cluster's log. So a noted witness shows that no member runs it. Without one, this is a
-        // first copy in a cluster that may have such a member, and nothing is saved.
+        // cluster's log. So a noted witness shows that no member was known to run it then. Without
+        // one, this is a first copy in a cluster that may have such a member, and nothing is saved.
         if own.state.proofs.witnessed.is_none() || self.has(MoveFlaw::ErasesFirst) {
             return Ok(());
         }

@@ -19,8 +19,8 @@ use super::sorter::{Sorted, Sorter};
 /// The position of the last change of each key, from the compacted revision on; empty before the
 /// first compaction. A position is a revision and a number within it, compared in that order.
 ///
-/// Earlier changes need no entry. The store keeps an earlier version only if it was the newest at
-/// the compaction, so whatever has replaced it is in this map.
+/// Earlier changes need no entry. `View::changes` gives an earlier version only if it was the
+/// newest at the compaction, so whatever has replaced it is in this map.
 type LastChanges = HashMap<Box<[u8]>, (i64, i64)>;
 
 /// Hashes up to a revision (0 or less: the newest). Large stores are sorted in `directory`. The

@@ -28,13 +28,16 @@ impl From<Bytes> for Head {
 }
 
 /// A function that says where an entry of `Log`, `Current` or `Past` may be divided; `None` if it
-/// has no tail. It gives the same answer for the head alone. An owner with a layout has written no
-/// value in these spaces that begins with the byte 255, with which the engine on disk marks an
-/// entry whose tail is elsewhere.
+/// has no tail. An owner that gives a layout must ensure two things:
+///
+/// - The function gives the same answer for a value's head as for the whole value.
+/// - No value in these spaces begins with the byte 255. The engine on disk uses that byte to mark
+///   an entry whose tail is elsewhere.
 pub type Layout = fn(Space, key: &Bytes, value: &Bytes) -> Option<Split>;
 
-/// The name of a tail. Entries with one name probably have the same tail, so an engine can keep one
-/// copy for all of them. The name is the key that such an entry has in `Log`.
+/// The name of a tail: the key that its entry has, or would have, in `Log`. It tells an engine
+/// where to look for a copy of the tail that it has written already. The name is only a hint. The
+/// engine compares the bytes or their checksum before it lets two entries share a copy.
 pub type TailName = [u8; 12];
 
 /// The place where a value may be divided.
@@ -44,7 +47,8 @@ pub struct Split {
     pub(crate) head_bytes: usize,
     pub(crate) name: TailName,
     /// For an entry of `Log`, the bytes of its head that are the user key, which is its key in
-    /// `Current`. The range is empty for the other spaces.
+    /// `Current`. The engine uses it to check whether the entry there shares the tail. The range is
+    /// empty for the other spaces.
     pub(crate) current_key: Range<usize>,
 }
 

@@ -45,7 +45,7 @@
 //! (`retention.rs`). If it has a hole that nobody can fill, the holder cannot get past that, and
 //! needs a snapshot instead. But a store gives no snapshot while it has a gap. So it *gives up* its
 //! history until the end of the hole: it records that revision as its *base*, below which it offers
-//! no history. The sweep may then pass the hole in spite of the hold.
+//! no history. The sweep may then pass a hole in `Log` in spite of the hold.
 //!
 //! Other compacted changes are not fetched. A gap among them becomes one in `Past` when the sweep
 //! has passed it, because from then on only pointers lead there.

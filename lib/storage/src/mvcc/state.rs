@@ -2,8 +2,9 @@
 //!
 //! A compaction only raises `compacted`. The sweep then removes the old versions from the engine,
 //! in the order of `Log`, the store's history of changes, and `swept` says how far it has come. A
-//! *position* is a revision (`main`) and the number of a change within it (`sub`). A *range
-//! tombstone* is a large deletion whose keys are still being removed (`range_tombstones.rs`).
+//! *position* is a revision (`main`) and the number of a change within it (`sub`). The keys that
+//! one deletion removes can all share a position. A *range tombstone* is a large deletion whose
+//! keys are still being removed (`range_tombstones.rs`).
 
 use bytes::Bytes;
 
@@ -71,14 +72,15 @@ impl State {
 
     /// The oldest revision of which the sweep has removed no change, but at most the compacted one.
     ///
-    /// It is 7 if `swept` is (7, 0), and 8 if `swept` is (7, 3). The special position
-    /// (7, `u32::MAX`) says that the sweep has begun with revision 8 too, so then it is 9.
+    /// It is 7 if `swept` is (7, 0), and 8 if `swept` is (7, 3).
+    ///
+    /// A sweep can also stop in the middle of a deletion whose keys share the position (8, 0). To
+    /// store (8, 0) would then claim that revision 8 is untouched. So it stores the position just
+    /// before that one, (7, `u32::MAX`), which no change has. The result is then 9.
     pub fn oldest(&self) -> Revision {
         // The number of revisions from `swept.main` on that cannot count as whole.
         let swept_in_part = match self.swept.sub {
             0 => 0,
-            // The sweep has stopped among changes that share the first position of the next
-            // revision, and has removed some of them (`compaction.rs`).
             u32::MAX => 2,
             _ => 1,
         };

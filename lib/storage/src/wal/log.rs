@@ -8,7 +8,8 @@
 //! A record is first buffered in the *tail*, then written, then synced, and at last covered by a
 //! mark. So three record numbers follow each other: `marked_to <= durable_to <= next`. A *pool*
 //! supplies prepared files for new segments and *retires* old ones, which it removes or recycles.
-//! The *extent* is a small file that names the first and the last segment (`extent.rs`).
+//! The *extent* is a small file that names the oldest segment and the newest prepared one
+//! (`extent.rs`).
 
 use super::buffer::{AlignedBuffer, TailBuffer};
 use super::directory::{Directory, DiskDirectory, File, write_blocks};

@@ -3,8 +3,8 @@
 //!
 //! A move takes a replica of the shard with some *rank* from a *giver* to a *taker*, or makes a
 //! further copy without a giver. Its *aim* is what it is for, and the *measure* rates a layout with
-//! one figure for each aim. Aims compare in their order, so `aim >= Room` holds for all but the
-//! first two, `Copies` and `Evacuation`.
+//! one figure for each aim from `Room` to `Balance`. Aims compare in their order, so `aim >= Room`
+//! holds for all but the first two, `Copies` and `Evacuation`.
 //!
 //! `pieces` are the shards, `shares` the members, and `targets` the members of each shard after the
 //! moves so far. Sizes are given for `NOW`, and for the `PEAK` just before a compaction. A member's

@@ -181,8 +181,8 @@ impl Forecast<'_> {
         let is_urgent = is_repair || is_rest_over;
         let is_gone = |id: &NodeId| is_due(planner.deadlines(situation, *id).absent, ahead);
         // A *receiver* is in the target, and has yet to copy the shard. A shard without a majority
-        // gives up any member that has been absent for too long. Other shards give up only
-        // receivers, and only if it is urgent.
+        // gives up any member that has been absent for too long. Apart from lost members, other
+        // shards give up only receivers, and only if it is urgent.
         let is_awaited_in_vain = |id: &NodeId| {
             let is_receiver = !replicas.contains(id);
             if lacks_majority {

@@ -45,8 +45,9 @@ pub struct Remains {
     pub engine: FjallKv,
     /// The tables that kept it from opening.
     pub tables: BTreeSet<PathBuf>,
-    /// Whether each of these tables may be the result of a single flush, and so has had just the
-    /// changes of one period. The caller must check that.
+    /// Whether each of these tables may be the result of a single flush. If such a table is also
+    /// the newest, the engine without it is an older, whole state. This is only a hint: the caller
+    /// must check that its log has all entries after that state.
     pub are_flushes: bool,
     /// The spans in which these tables have lost entries. A key there may be missing, have an older
     /// value, or be back after its deletion.
@@ -114,7 +115,8 @@ impl FjallKv {
             mirror(&from, generation.values().folder.path(), &mut Vec::new())
                 .map_err(io_failure("copying", &from))?;
             generation.values().adopt_files()?;
-            // An empty flush writes the new ledger, which an excision reads from the tables.
+            // The caller may find further damage, and its excision reads the ledger from the
+            // tables. An empty flush writes the new ledger there.
             separation::flush(
                 &Tables::of(&generation),
                 &Memtable::default(),

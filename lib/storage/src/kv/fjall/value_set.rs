@@ -182,9 +182,10 @@ impl Ledger {
     /// sequence number of the tree's newest entry. The caller must know that it still is, and would
     /// be after a crash too.
     ///
-    /// A ledger becomes durable only as an entry of a flush's table, and that table has a higher
-    /// sequence number. So if `newest` still holds, no ledger since these files were added is
-    /// durable, and no table points to them. They can therefore skip `unlisted`.
+    /// In its own generation, a ledger becomes durable only as an entry of a flush's table, and
+    /// that table has a higher sequence number. So if `newest` still holds, no ledger since these
+    /// files were added is durable, and no table points to them. They can therefore skip
+    /// `unlisted`.
     pub fn discard_failed(&mut self, newest: Option<SeqNo>) {
         for file in self.failed.extract_if(.., |file| file.newest_before == newest) {
             self.obsolete.extend(Arc::make_mut(&mut self.files).remove_entry(&file.number));
