@@ -110,7 +110,12 @@ fn check_owner(folder: &Path, owner: &str, log_folder: &Path) -> Result<bool, Bo
     if found != owner.trim_end() {
         return Err(format!("expected `{owner}`, found `{found}`; give each node its own directory").into());
     }
-    let has_no_log = fs::read_dir(log_folder).map_or(true, |mut files| files.next().is_none());
+    let has_no_log = match fs::read_dir(log_folder) {
+        Ok(mut files) => files.next().is_none(),
+        Err(error) if error.kind() == ErrorKind::NotFound => true,
+        // The log may be whole, so the advice to replace it would be wrong.
+        Err(error) => return Err(format!("cannot read the folder `log`: {error}").into()),
+    };
     if has_no_log {
         return Err("the folder `log` is missing or empty; restore it, or add a node with a new id".into());
     }
