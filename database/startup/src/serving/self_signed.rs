@@ -51,7 +51,9 @@ pub fn create_one<'u>(files: &TlsFiles, urls: impl Iterator<Item = &'u Url>) -> 
     let (certificate, key) = make(hosts, years).map_err(|error| failed(&error))?;
     let write = || {
         fs::create_dir_all(files.certificate.parent().expect("it is in a folder"))?;
-        // The key is written last, because without it the next start makes both anew.
+        // The key is emptied first and written last, because without it the next start makes both
+        // anew.
+        write_privately(&files.private_key, "")?;
         write_privately(&files.certificate, &certificate)?;
         write_privately(&files.private_key, &key)
     };
