@@ -122,7 +122,10 @@ fn start(config: DevConfig, listen: SocketAddr, mount_tools: fn(Site) -> Site) -
         };
         drop(pages);
         local.clear();
-        note!("Stopping {} members", members.len());
+        match members.len() {
+            1 => note!("Stopping the member"),
+            count => note!("Stopping {count} members"),
+        }
         serving::stop(members).await;
         match stop {
             Stop::Signal => Ok(Exit::Fine),

@@ -10,9 +10,17 @@ use rustix::fs::Mode;
 use rustix::process::umask;
 use synod_cli_support::{Exit, Failure, log, note};
 
+const EXAMPLES: &str = "\
+Examples:
+  synod-dev                              three members on ports 2379 to 2384,
+                                         and web pages on port 2378
+  synod-dev --nodes 1
+  synod-dev --data ./data --listen 127.0.0.1:12379
+";
+
 /// Run a local cluster for experiments and development
 #[derive(Parser)]
-#[command(name = "synod-dev", version)]
+#[command(name = "synod-dev", version, before_help = EXAMPLES)]
 struct CommandLine {
     #[command(flatten)]
     arguments: synod_dev::Arguments,

@@ -37,3 +37,9 @@ fn a_command_that_it_lacks_is_named() {
     assert!(!output.status.success());
     assert!(error.contains("cargo run --profile quick -- backup"), "{error}");
 }
+
+#[test]
+fn its_examples_name_this_program() {
+    let help = String::from_utf8(program().arg("--help").output().unwrap().stdout).unwrap();
+    assert!(help.contains("synod-dev --nodes 1") && !help.contains("synod dev"), "{help}");
+}
