@@ -6,8 +6,8 @@
 //!
 //! The cluster keeps a *record* of the last revision that the writer has fetched. A record that is
 //! behind the files means that the cluster has lost history. So any file, including a snapshot or a
-//! hash, is stored only once the record has reached its revision, and `wait_until_recorded` waits
-//! for that.
+//! hash, is stored only once the record has reached its revision. Snapshots and hashes wait for
+//! that in `wait_until_recorded`.
 
 use std::time::Duration;
 

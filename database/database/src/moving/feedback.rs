@@ -7,8 +7,9 @@
 //!
 //! `Feedback::begin` finds out what the source has. Each `round` then gives it the newer revisions.
 //! A round that includes the leases also *settles* it: the source gets the compaction and the
-//! leases, which make no revisions. `during` makes rounds while other work runs. A *hold* makes
-//! this cluster retain the compacted revisions that the source still lacks.
+//! leases, which make no revisions. etcd gets the compaction in every round. `during` makes rounds
+//! while other work runs. A *hold* makes this cluster retain the compacted revisions that the
+//! source still lacks.
 //!
 //! The *epoch* of a move rises with each new phase, and each fence names its epoch. A `Leader`
 //! belongs to one *stage*, which lasts until a new copy begins or the phase changes for good. Its
