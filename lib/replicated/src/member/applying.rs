@@ -182,8 +182,10 @@ impl<S: StateMachine> Member<S> {
             let entries = backlog.next_job();
             // The replica computes a digest of its state at `mark`. That takes long, and only the
             // latest digest is compared, so a mark is skipped if another one follows.
-            let last_mark = entries.iter().rfind(|entry| is_mark(entry)).map(|entry| entry.index);
-            let mark = last_mark.filter(|_| !backlog.entries.iter().any(is_mark));
+            let mut mark = entries.iter().rfind(|entry| is_mark(entry)).map(|entry| entry.index);
+            if mark.is_some() && backlog.entries.iter().any(is_mark) {
+                mark = None;
+            }
             // Entries after the last mark call for another comparison.
             self.comparison.is_due = !entries.last().is_some_and(is_mark);
             fx.work(Job::Apply(entries, mark));

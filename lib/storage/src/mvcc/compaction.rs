@@ -205,8 +205,8 @@ impl<K: Kv> Store<K> {
             }
         }
 
-        for entry in deleted_entries {
-            let (key, value) = self.overlay.complete_to_supersede(entry)?;
+        for (key, head) in deleted_entries {
+            let (key, value) = self.overlay.complete_to_supersede(key, head)?;
             expand_key(&mut self.overlay, &self.state, &key, value, position)?;
         }
 

@@ -449,7 +449,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         // are neighbours in the blocks too, so little else is kept.
         let heads: Result<Vec<_>, _> =
             self.overlay.live().scan_heads(Space::Current, keys.span(), Direction::Forward).collect();
-        heads?.into_iter().map(|entry| self.overlay.complete_to_supersede(entry)).collect()
+        heads?.into_iter().map(|(key, head)| self.overlay.complete_to_supersede(key, head)).collect()
     }
 
     /// The damage that has hidden the value of this version; `None` if it has not hidden it.

@@ -364,7 +364,7 @@ impl<K> Overlay<K> {
     }
 
     /// As [`Overlay::read_to_supersede`], for an entry of which a scan has read the head.
-    pub fn complete_to_supersede(&mut self, (key, head): (Bytes, Head)) -> Result<Entry, StoreError>
+    pub fn complete_to_supersede(&mut self, key: Bytes, head: Head) -> Result<Entry, StoreError>
     where
         K: Reader,
     {
