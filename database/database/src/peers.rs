@@ -52,6 +52,12 @@ impl Roster {
     pub fn new(version: Index, members: BTreeMap<NodeId, Vec<String>>) -> Roster {
         Roster { version, members, lost: BTreeSet::new() }
     }
+
+    /// The peer URLs of a member; `None` if the roster lacks it.
+    #[doc(hidden)]
+    pub fn urls_of(&self, id: NodeId) -> Option<&[String]> {
+        self.members.get(&id).map(Vec::as_slice)
+    }
 }
 
 impl Codec for Roster {

@@ -23,7 +23,7 @@ use crate::config::{MemberConfig, StartError};
 use crate::force_mark::{can_be_forced, mark};
 use crate::membership::{self, Membership};
 use crate::open::{DataDir, open_checked};
-use crate::{condition, peer_url};
+use crate::{condition, peer_url, unlisted};
 
 /// The other members of a divided keyspace that run, by their ids.
 pub type Survivors = BTreeMap<NodeId, Survivor>;
@@ -49,6 +49,7 @@ pub fn data_to_force(config: &MemberConfig) -> Result<PeerData, StartError> {
     data.is_waiting = data.is_recovering && matches!(checked.log.damage, Some(LogError::Io { .. }));
     data.is_diverged = checked.lives.guard.condition == Condition::Diverged;
     data.lineage = Some(Lineage::of(&checked.lives.guard));
+    data.unlisted = unlisted::read(&config.data_dir);
     Ok(data)
 }
 

@@ -52,6 +52,8 @@ pub mod set_aside;
 pub mod snapshot_file;
 mod spare_inodes;
 mod timed_kv;
+#[doc(hidden)]
+pub mod unlisted;
 
 use std::any::Any;
 

@@ -24,7 +24,7 @@ use synod_database::raft::{EntryId, Index, Term};
 use synod_machine::NodeId;
 
 use crate::config::{MemberConfig, StartError, directory_error};
-use crate::{checked_file, condition};
+use crate::{checked_file, condition, unlisted};
 
 const FILE: &str = "membership";
 /// The version of the file format.
@@ -163,6 +163,7 @@ impl Membership {
         data.is_waiting = document["is_waiting"] == true;
         data.lineage =
             document["lineage"].as_str().and_then(|text| Lineage::decoded(BASE64.decode(text).ok()?));
+        data.unlisted = unlisted::from_json(&document["unlisted"]).unwrap_or_default();
         if let (Some(term), Some(index)) = (id(&document["last_term"]), id(&document["last_index"])) {
             data.last = Some(EntryId { term: Term(term), index: Index(index) });
         }
@@ -271,6 +272,7 @@ fn with_data(mut document: Value, data: &PeerData) -> String {
     document["has_damage"] = data.has_damage.into();
     document["voters"] = data.voters.iter().map(|voter| hex(voter.0)).collect();
     document["survivor"] = data.survivor.as_ref().map(|survivor| BASE64.encode(survivor.encoded())).into();
+    document["unlisted"] = unlisted::to_json(&data.unlisted);
     if let Some(lineage) = &data.lineage {
         document["lineage"] = BASE64.encode(lineage.encoded()).into();
     }

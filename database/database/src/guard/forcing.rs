@@ -11,7 +11,8 @@
 //!    A diverged member has committed entries since it lost data. Its entries are of another
 //!    history, and count as older than any others.
 //! 4. No member that answers knows of a loss of this member's data that this one has yet to learn
-//!    of. Its log may then be of another history, however new it looks.
+//!    of. Its log may then be of another history, however new it looks. That is also so if the two
+//!    know a third member with different directories.
 //! 5. The member can read its log, and no member that answers waits for a file that it cannot read.
 //!    The error may pass, and until then nobody knows where that log ends.
 //! 6. Of several members with equal logs that are all being forced, one fixed member goes ahead.
@@ -24,7 +25,7 @@
 //! [advice](super::advice) names, so the two agree.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
 use synod_raft::EntryId;
@@ -55,6 +56,9 @@ pub enum Objection {
     Waiting(NodeId),
     /// The member cannot read a part of its own log.
     UnreadableLog,
+    /// The member and this peer know a third member with different directories. So one of the two
+    /// has gone on with a member on an empty disk, and their logs cannot be compared.
+    OtherHistory(NodeId),
 }
 
 /// The order of logs, from the oldest to the newest. The fields are compared from top to bottom.
@@ -105,9 +109,12 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
     if let Some((id, _)) = peers.iter().find(|(_, peer)| unnoticed_loss(me, own, peer).is_some()) {
         return Err(Objection::UnnoticedLoss(*id));
     }
+    let peers = &as_known_to(own, peers);
+    if let Some((id, _)) = peers.iter().find(|(_, peer)| may_have_other_history(own, peer)) {
+        return Err(Objection::OtherHistory(*id));
+    }
 
     // Rule 3.
-    let peers = &as_known_to(own, peers);
     if let Some(newest) = newest_of(peers)
         && LogRank::of(&peers[&newest]) > Some(rank)
     {
@@ -144,6 +151,54 @@ pub fn as_known_to(own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> BTreeM
         }
     }
     peers
+}
+
+/// Marks those of the `members` as diverged that have gone on together with a diverged one.
+///
+/// If all founders start on empty disks while a member that was added later is away, they form a
+/// cluster again. When that member returns, it tells those of their loss that it still lists. A
+/// founder that was removed learns nothing, although it has the same entries as they have.
+pub fn mark_diverged(members: &mut BTreeMap<NodeId, PeerData>) {
+    let mut companions = Vec::new();
+    for (emptied_id, emptied) in members.iter().filter(|(_, member)| member.is_diverged) {
+        let Some(lineage) = &emptied.lineage else { continue };
+        let knows_former_directory = |witness: &PeerData| {
+            let loss = witness.lineage.as_ref().and_then(|theirs| lineage.loss_known_to(*emptied_id, theirs));
+            !witness.is_diverged && loss == Some(Mismatch::OtherDirectory)
+        };
+        // A member may also have diverged alone, on its own directory. Its peers are sound then.
+        if !members.values().any(knows_former_directory) {
+            continue;
+        }
+        for (id, member) in members.iter() {
+            if member.lineage.as_ref().is_some_and(|theirs| theirs.has_admitted(*emptied_id, lineage)) {
+                companions.push(*id);
+            }
+        }
+    }
+    for (id, member) in members {
+        member.is_diverged |= companions.contains(id);
+    }
+}
+
+/// Those of the `members` whose forced start meets [`Objection::OtherHistory`], unless another
+/// objection comes first. Their standings do not show that.
+pub fn incomparable(members: &BTreeMap<NodeId, PeerData>) -> BTreeSet<NodeId> {
+    let mut found = BTreeSet::new();
+    for (id, own) in members {
+        if as_known_to(own, members).values().any(|peer| may_have_other_history(own, peer)) {
+            found.insert(*id);
+        }
+    }
+    found
+}
+
+/// Whether the logs of two members that both count as the cluster's may be of different histories.
+fn may_have_other_history(own: &PeerData, peer: &PeerData) -> bool {
+    let is_of_cluster =
+        |member: &PeerData| LogRank::of(member).is_some_and(|rank| rank.has_entries && rank.is_of_cluster);
+    let (Some(ours), Some(theirs)) = (&own.lineage, &peer.lineage) else { return false };
+    is_of_cluster(own) && is_of_cluster(peer) && ours.contradicts(theirs)
 }
 
 /// The loss that `member`, whose id is `id`, would learn of in a handshake with another member, the
@@ -321,6 +376,40 @@ mod tests {
         let witness = witness_of(1, &original);
         assert_eq!(check(&with(&witness, member(2, 50)), &[(1, &copy)]), undecided);
         assert_eq!(check(&with(&witness, member(3, 50)), &[(1, &copy)]), Ok(()));
+    }
+
+    // Guarantee (recovery): A member that has gone on together with one on an empty disk is not
+    // forced beside a member that knows the former disk, even if its log is longer.
+    #[test]
+    fn the_companion_of_a_diverged_member_has_diverged_too() {
+        let new_disk = started(8);
+        let diverged = with(&new_disk, PeerData { is_recovering: true, is_diverged: true, ..member(3, 90) });
+        let companion = with(&witness_of(1, &new_disk), member(3, 90));
+        let witness = with(&witness_of(1, &started(7)), member(2, 50));
+        // Without the diverged member, nothing says which of its two disks was the first.
+        assert_eq!(check(&companion, &[(4, &witness)]), Err(Objection::OtherHistory(NodeId(4))));
+        assert_eq!(check(&witness, &[(4, &companion)]), Err(Objection::OtherHistory(NodeId(4))));
+        let both = BTreeMap::from([(NodeId(2), companion.clone()), (NodeId(4), witness.clone())]);
+        assert_eq!(incomparable(&both), [NodeId(2), NodeId(4)].into());
+
+        let mut members = BTreeMap::from([(NodeId(1), diverged), (NodeId(2), companion)]);
+        mark_diverged(&mut members);
+        assert_eq!(member_to_force(&members), Some(NodeId(2)), "nobody knows another disk of member 1");
+
+        members.insert(NodeId(4), witness);
+        mark_diverged(&mut members);
+        assert_eq!(member_to_force(&members), Some(NodeId(4)));
+        assert_eq!(incomparable(&members), BTreeSet::new());
+        let own = members.remove(&NodeId(2)).unwrap();
+        assert_eq!(check_force(NodeId(2), &own, &members), Err(Objection::Newer(NodeId(4))));
+    }
+
+    #[test]
+    fn a_member_that_has_missed_the_recovery_of_a_third_has_the_same_history() {
+        let behind = with(&witness_of(1, &started(7)), member(2, 50));
+        let mut guard = started(100);
+        guard.note_sighting(NodeId(1), started(8).lives.present(0), Index(60));
+        assert_eq!(check(&with(&guard, member(3, 90)), &[(4, &behind)]), Ok(()));
     }
 
     fn members() -> impl Strategy<Value = BTreeMap<NodeId, PeerData>> {

@@ -9,6 +9,7 @@
 //! makes it a new *incarnation*, with a higher number, against which older sightings do not count.
 
 use synod_machine::NodeId;
+use synod_raft::Index;
 
 use super::{Guard, Incarnations};
 use crate::codec::{Codec, record};
@@ -42,8 +43,7 @@ impl Lineage {
     /// How the member `id`, which has this lineage, differs from what the member with the lineage
     /// `witness` has seen of it. `None` if it does not differ, or has recovered since.
     pub(super) fn loss_known_to(&self, id: NodeId, witness: &Lineage) -> Option<Mismatch> {
-        let seen_incarnation = witness.incarnations.seen.get(&id).copied().unwrap_or_default();
-        let has_recovered_since = self.incarnations.own > seen_incarnation;
+        let has_recovered_since = self.incarnations.own > witness.seen_incarnation(id);
         if has_recovered_since {
             return None;
         }
@@ -53,5 +53,27 @@ impl Lineage {
         let own = self.lives.credentials(id, None, 0);
         let theirs = witness.lives.credentials(id, None, 0);
         own.check(&theirs).err()
+    }
+
+    /// Whether this member has admitted the member `id`, whose lineage is `peer`, on the directory
+    /// that it has now.
+    pub(super) fn has_admitted(&self, id: NodeId, peer: &Lineage) -> bool {
+        let directory = peer.lives.present(0).directory;
+        self.lives.sightings().get(&id).is_some_and(|seen| seen.directory == directory)
+    }
+
+    /// Whether this member and `other` have admitted some third member on different directories,
+    /// with no recovery in between. One of the two has then worked with a member that had lost its
+    /// data and did not know it.
+    pub(super) fn contradicts(&self, other: &Lineage) -> bool {
+        self.lives.sightings().iter().any(|(id, seen)| {
+            let Some(seen_by_other) = other.lives.sightings().get(id) else { return false };
+            let is_same_incarnation = self.seen_incarnation(*id) == other.seen_incarnation(*id);
+            is_same_incarnation && seen.directory != seen_by_other.directory
+        })
+    }
+
+    fn seen_incarnation(&self, id: NodeId) -> Index {
+        self.incarnations.seen.get(&id).copied().unwrap_or_default()
     }
 }

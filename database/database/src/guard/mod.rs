@@ -52,7 +52,7 @@ pub use crate::repair::remnant::Remnant;
 pub use advice::advised_member;
 pub use advice::{Advice, advice};
 #[doc(hidden)]
-pub use forcing::{Objection, as_known_to, check_force};
+pub use forcing::{Objection, as_known_to, check_force, incomparable, mark_diverged};
 #[doc(hidden)]
 pub use lineage::Lineage;
 pub use log_check::{FoundLog, LogEvidence, LogNote, LogVerdict, NewLog};

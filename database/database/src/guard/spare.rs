@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_machine::NodeId;
 use synod_raft::EntryId;
 
-use super::Lineage;
+use super::{Condition, Lineage, Standing};
 use crate::Survivor;
 use crate::shard_map::SpanSet;
 
@@ -36,6 +36,31 @@ pub struct PeerData {
     pub is_waiting: bool,
     /// Its lives and its sightings of the others. Versions before 0.1.5 do not tell them.
     pub lineage: Option<Lineage>,
+    /// The peer URLs of the members that it has met, although its member list lacks them. Versions
+    /// before 0.1.5 do not tell them.
+    pub unlisted: BTreeMap<NodeId, Vec<String>>,
+}
+
+impl PeerData {
+    /// The standing of the member with this data, without its incarnation. `None` if it has not
+    /// told where its log ends.
+    #[doc(hidden)]
+    pub fn standing(&self) -> Option<Standing> {
+        let condition = if self.is_diverged {
+            Condition::Diverged
+        } else if self.is_recovering {
+            Condition::Recovering
+        } else {
+            Condition::Sound
+        };
+        Some(Standing {
+            condition,
+            last: self.last?,
+            has_leader: self.has_leader,
+            voters: self.voters.clone(),
+            ..Standing::default()
+        })
+    }
 }
 
 /// Why a member must keep its directory in place.

@@ -7,21 +7,18 @@
 //!
 //! A *rival* is another member that is being forced at the same time.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use synod_database::guard::{Objection, PeerData, as_known_to, check_force};
-use synod_datadir::membership::Membership;
-use synod_datadir::{COPY_READABLE_SECTORS, MemberConfig, StartError};
+use synod_datadir::{COPY_READABLE_SECTORS, MemberConfig, StartError, unlisted};
 use synod_machine::NodeId;
 use synod_transport::{ListenOptions, TlsOptions, Transport};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use super::early_port;
-use super::join::ask_briefly;
+use super::survey::Survey;
 
 /// How long a silent member is asked before it counts as lost. It may be starting too.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
@@ -43,6 +40,12 @@ pub struct ForceInquiry {
 }
 
 impl ForceInquiry {
+    /// Whether a member knows of any other, which may have data.
+    pub fn is_needed(config: &MemberConfig) -> bool {
+        let lists_others = config.members.iter().any(|other| other.id != config.member_id);
+        lists_others || !unlisted::read(&config.data_dir).is_empty()
+    }
+
     /// Begins to listen. `runtime` must run while the caller reads and changes the data directory.
     ///
     /// # Errors
@@ -74,23 +77,26 @@ impl ForceInquiry {
         loop {
             // Only a round that begins after the wait shows that a member has stayed silent.
             let waited = began.elapsed();
-            let peers = self.ask_all().await;
-            let rival = peers.iter().find(|(_, peer)| peer.is_forcing).map(|(id, _)| *id);
+            let survey =
+                Survey::take(&self.config, &self.tls, self.config.members.clone(), own.clone()).await;
+            let rival = survey.peers.iter().find(|(_, peer)| peer.is_forcing).map(|(id, _)| *id);
             let patience = if rival.is_some() { RIVAL_TIME_MAX } else { SILENCE_MAX };
             let is_last_round = waited >= patience;
-            let verdict = check_force(NodeId(self.config.member_id), &own, &peers);
+            let verdict = check_force(NodeId(self.config.member_id), &survey.own, &survey.peers);
             match (verdict, rival) {
                 // A rival does not tell the end of its log until it has read that.
                 (Err(Objection::Untold(_)), Some(_)) if !is_last_round => {}
-                (Err(objection), _) => return Err(self.explain(objection, &own, &peers)),
+                (Err(objection), _) => {
+                    return Err(self.explain(objection, &survey) + &self.locate_unlisted(&survey));
+                }
                 // A rival that has not heard this member may still go ahead.
                 (Ok(()), Some(rival)) if is_last_round => {
-                    return Err(self.explain(Objection::Preferred(rival), &own, &peers));
+                    return Err(self.explain(Objection::Preferred(rival), &survey));
                 }
-                (Ok(()), None) if is_last_round || self.silent(&peers).is_empty() => {
+                (Ok(()), None) if is_last_round || survey.silent().is_empty() => {
                     // From here on, this answer refuses every rival.
                     lock(&self.own).has_leader = true;
-                    return Ok(self.describe_stakes(&own, &as_known_to(&own, &peers)));
+                    return Ok(Self::describe_stakes(&survey) + &self.locate_unlisted(&survey));
                 }
                 // A member is still silent, or a rival has yet to give up.
                 (Ok(()), _) => {}
@@ -122,39 +128,17 @@ impl ForceInquiry {
         self.transport.shutdown().await;
     }
 
-    /// The answers of the other members of this cluster.
-    async fn ask_all(&self) -> BTreeMap<NodeId, PeerData> {
-        let ask = async |url: &String| {
-            let text = ask_briefly(url, &self.config, &self.tls).await?;
-            let data = Membership::peer_data(&text)?;
-            // A member that can read none of its files does not know its own id.
-            let listed = self.config.members.iter().find(|member| member.urls.contains(url));
-            let id = match listed {
-                Some(member) if data.is_waiting => NodeId(member.id),
-                _ => Membership::author(&text, self.config.cluster_id)?,
-            };
-            Some((id, data))
-        };
-        let answers = join_all(self.config.other_urls().map(ask)).await;
-        answers.into_iter().flatten().filter(|(id, _)| id.0 != self.config.member_id).collect()
-    }
-
-    /// The other members that have not answered.
-    fn silent(&self, peers: &BTreeMap<NodeId, PeerData>) -> Vec<NodeId> {
-        let members = self.config.members.iter().map(|member| NodeId(member.id));
-        members.filter(|id| id.0 != self.config.member_id && !peers.contains_key(id)).collect()
-    }
-
     /// The text of a refusal, with what the operator can do.
-    fn explain(&self, objection: Objection, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> String {
+    fn explain(&self, objection: Objection, survey: &Survey) -> String {
+        let Survey { own, peers, .. } = survey;
         match objection {
             Objection::Leader(peer) => format!(
                 "the member at {} still has a leader, so this would create a second cluster. Remove the flag, or \
                  stop all other members first if you want to keep only this member's data. Its log ends at \
                  {}, and that of {} at {}",
-                self.url_of(peer),
+                url_of(survey, peer),
                 describe_end(own),
-                self.name_of(peer),
+                survey.name_of(peer),
                 describe_end(&peers[&peer])
             ),
             Objection::MajorityRuns => {
@@ -166,7 +150,13 @@ impl ForceInquiry {
                 "this member or {0} has gone on from an empty disk or an older copy, so their logs cannot be \
                  compared. Start both without the flag, and give it to the member that `synod status` names then. \
                  To give up the data of {0} instead, stop it first",
-                self.name_of(peer)
+                survey.name_of(peer)
+            ),
+            Objection::OtherHistory(peer) => format!(
+                "this member or {0} has gone on together with a member on an empty disk, so their logs cannot be \
+                 compared. Start all other members without the flag, so that `synod status` can tell which has the \
+                 cluster's data. To give up the data of {0} instead, stop it first",
+                survey.name_of(peer)
             ),
             Objection::Empty => format!(
                 "{} contains no data, so the cluster would be empty. Is its disk mounted? Remove the flag here, \
@@ -176,29 +166,29 @@ impl ForceInquiry {
             Objection::Newer(peer) if own.is_diverged && !peers[&peer].is_diverged => format!(
                 "{0} has the cluster's data, and this member has only gone on from an empty disk or an older \
                  copy. Remove the flag here, and give it to {0}. To give up the data of {0} instead, stop it first",
-                self.name_of(peer)
+                survey.name_of(peer)
             ),
             Objection::Newer(peer) => format!(
                 "{0} has newer data: its log ends at {1}, and this member's at {2}. Remove the flag here, and give \
                  it to {0}. To give up the writes that only {0} has, stop it first",
-                self.name_of(peer),
+                survey.name_of(peer),
                 describe_end(&peers[&peer]),
                 describe_end(own)
             ),
             Objection::Preferred(peer) => format!(
                 "{} was started with this flag too, and only one member may have it. Remove the flag here",
-                self.name_of(peer)
+                survey.name_of(peer)
             ),
             Objection::Untold(peer) => format!(
                 "{0} runs, but does not say how far its log reaches, and may have newer data. Start this member \
                  without the flag, and compare the indexes in `synod endpoint status`. If this member's is the \
                  highest, stop {0}, and try again",
-                self.name_of(peer)
+                survey.name_of(peer)
             ),
             Objection::Waiting(peer) => format!(
                 "{0} runs, but has not opened its data directory, which may have newer data. Its log says why. \
                  Once it serves, perhaps no flag is needed. To give up the writes that only {0} has, stop it first",
-                self.name_of(peer)
+                survey.name_of(peer)
             ),
             Objection::UnreadableLog => Self::unreadable_log(&self.config),
             other => format!("{other:?}"),
@@ -206,44 +196,49 @@ impl ForceInquiry {
     }
 
     /// Says where the cluster goes on from, and which writes may be lost by that.
-    fn describe_stakes(&self, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> String {
+    fn describe_stakes(survey: &Survey) -> String {
+        let own = &survey.own;
+        let peers = as_known_to(own, &survey.peers);
         let mut text =
             format!("the cluster goes on from this member's log, which ends at {}", describe_end(own));
         if own.is_recovering {
             text += ". This member has lost data before, so it may lack acknowledged writes";
         }
-        let mut unknown = self.silent(peers);
+        let mut unknown = survey.silent();
         unknown.extend(peers.iter().filter(|(_, peer)| peer.last.is_none()).map(|(id, _)| *id));
         if !unknown.is_empty() {
             text += &format!(
                 ". Nothing is known about the logs of {}: any writes that only they have are given up",
-                self.names_of(unknown)
+                names_of(survey, unknown)
             );
         }
         let diverged = Vec::from_iter(peers.iter().filter(|(_, peer)| peer.is_diverged).map(|(id, _)| *id));
         if !diverged.is_empty() {
             text += &format!(
                 ". The writes that {} accepted after a loss of data are given up",
-                self.names_of(diverged)
+                names_of(survey, diverged)
             );
         }
         text
     }
 
-    fn names_of(&self, ids: Vec<NodeId>) -> String {
-        let mut names = Vec::from_iter(ids.into_iter().map(|id| self.name_of(id)));
-        names.sort();
-        names.join(", ")
+    /// Sentences that say where the members are that this one does not list.
+    fn locate_unlisted(&self, survey: &Survey) -> String {
+        let is_listed = |id: &NodeId| self.config.members.iter().any(|member| member.id == id.0);
+        let unlisted = survey.members.keys().copied().filter(|id| !is_listed(id));
+        survey.locate(unlisted, &self.config.name_or_id(self.config.member_id))
     }
+}
 
-    fn name_of(&self, id: NodeId) -> String {
-        self.config.name_or_id(id.0)
-    }
+fn names_of(survey: &Survey, ids: Vec<NodeId>) -> String {
+    let mut names = Vec::from_iter(ids.into_iter().map(|id| survey.name_of(id)));
+    names.sort();
+    names.join(", ")
+}
 
-    fn url_of(&self, id: NodeId) -> &str {
-        let member = self.config.members.iter().find(|member| member.id == id.0);
-        member.and_then(|member| member.urls.first()).map_or("a former member's URL", String::as_str)
-    }
+fn url_of(survey: &Survey, id: NodeId) -> &str {
+    let url = survey.members.get(&id).and_then(|member| member.urls.first());
+    url.map_or("a former member's URL", String::as_str)
 }
 
 fn describe_end(data: &PeerData) -> String {

@@ -15,6 +15,7 @@ use synod_database::{Attributes, GroupConfig, raft};
 use synod_datadir::lives::LivesFile;
 use synod_datadir::membership::Membership;
 use synod_datadir::outcomes::OutcomesFile;
+use synod_datadir::unlisted::UnlistedFile;
 use synod_datadir::{DataDir, Engine, MemberConfig, StartError, founding, panic_text, records_of};
 use synod_machine::{NodeId, Ticket};
 use synod_storage::Progress;
@@ -34,7 +35,7 @@ use super::state::moving::Moving;
 use super::state::shards::Shards;
 use super::state::{Shared, SharedParts};
 use super::tasks::admission::{self, Admission};
-use super::tasks::{history, leader_log, maintenance, members, moving, recovery, store_format};
+use super::tasks::{history, leader_log, maintenance, members, moving, recovery, store_format, survey};
 use super::threads::apply::{Applier, Reporter};
 use super::threads::core::Core;
 use super::threads::disk::Disk;
@@ -241,6 +242,7 @@ impl Member {
             metrics,
             members,
             lives,
+            unlisted: UnlistedFile::open(&config.data_dir),
             shards: Shards::new(options.zone),
             freshness: Freshness::new(opened.may_be_behind || is_recovering),
             moving: Moving::new(options.follow, &config),
@@ -363,7 +365,8 @@ impl Member {
         let failure = self.transport.failure();
         let shared = Arc::clone(&self.shared);
         self.spawn_task("watching the transport", failure.map(move |reason| shared.fail(reason)), runtime);
-        self.spawn_task("checking the founder", join::watch_founder(self.handle(), tls), runtime);
+        self.spawn_task("checking the founder", join::watch_founder(self.handle(), tls.clone()), runtime);
+        self.spawn_task("surveying the members", survey::run(self.handle(), tls), runtime);
         self.spawn_task("publishing the member", publish(self.handle(), directory_id), runtime);
         self.spawn_task("doing maintenance", maintenance::run(self.handle(), convert_after), runtime);
         self.spawn_task("following the members", members::run(self.handle()), runtime);

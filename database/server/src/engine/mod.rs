@@ -4,6 +4,7 @@
 //! Each uses only those after it.
 //! - `member` starts and stops the others, and `join` asks the peers before that.
 //! - `tasks` run beside the node, and `watchdog` detects stalls.
+//! - `survey` asks the peers about their data, for a forced start and the advice on it.
 //! - `handle` answers requests.
 //! - `threads` run the node.
 //! - `state` is what all of these share.
@@ -52,6 +53,7 @@ mod member;
 mod options;
 mod source;
 mod state;
+mod survey;
 mod tasks;
 mod threads;
 mod watchdog;

@@ -53,7 +53,7 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
     let read_own_data = || data_to_force(&member).map_err(|error| refusal(config, &error.into()));
     // A single member has nobody to ask. But `is_waiting` says that it cannot read a part of its
     // own log, and that error may pass.
-    if is_alone(&member) && read_own_data()?.is_waiting {
+    if !ForceInquiry::is_needed(&member) && read_own_data()?.is_waiting {
         return Err(Failure::usage(format!(
             "--force-new-cluster: {}",
             ForceInquiry::unreadable_log(&member)
@@ -121,8 +121,7 @@ fn unless_refused<T>(
     read: impl FnOnce() -> Result<PeerData, Failure>,
     force: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    // No other member can have any data.
-    if is_alone(member) {
+    if !ForceInquiry::is_needed(member) {
         return force();
     }
     // The runtime's thread answers the other members while this thread works on the disk.
@@ -161,10 +160,6 @@ fn unless_refused<T>(
     // A look-up of a lost member's name may still hang.
     runtime.shutdown_background();
     forced
-}
-
-fn is_alone(member: &MemberConfig) -> bool {
-    member.members.iter().all(|other| other.id == member.member_id)
 }
 
 /// Fails if another member runs etcd. etcd does not tell the end of its log on its peer port, so

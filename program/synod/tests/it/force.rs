@@ -95,6 +95,94 @@ fn a_cluster_from_empty_disks_does_not_displace_the_only_copy() {
     assert_eq!(ask(&machine, 0, "get old --print-value-only"), "yes\n");
 }
 
+/// Starts the member `d` on its data, or with the flags with which it joins.
+fn start_added(machine: &Machine, flags: &str) -> Member {
+    let peer = url("PEER3");
+    machine.start(&serve(
+        "d",
+        &url("CLIENT3"),
+        &peer,
+        &format!("--initial-advertise-peer-urls {peer} {flags}"),
+    ))
+}
+
+/// Adds the member `d` to the cluster of the first `founders`, and waits until it has the key `old`.
+fn add_member(machine: &Machine, founders: usize) -> Member {
+    ask(machine, 0, &format!("member add d --peer-urls {}", url("PEER3")));
+    let others = MEMBERS[..founders].iter().map(|(name, _, peer)| format!("{name}={},", url(peer)));
+    let cluster = format!("{}d={}", String::from_iter(others), url("PEER3"));
+    let d = start_added(machine, &format!("--initial-cluster-state existing --initial-cluster {cluster}"));
+    assert_eq!(machine.ask(&url("CLIENT3"), "get old --print-value-only"), "yes\n");
+    d
+}
+
+// Guarantee (recovery): If all founders have formed a cluster again on empty disks, the advice and
+// a forced start find the member that was added later and has the data, also at a founder that it
+// no longer lists.
+#[test]
+fn a_member_that_the_list_lacks_is_advised_and_asked() {
+    let machine = Machine::new();
+    let [a, b, mut c] = found(&machine);
+    let d = add_member(&machine, 3);
+    let list = ask(&machine, 0, "member list");
+    let line = list.lines().find(|line| line.contains(", c,")).expect("the member c");
+    ask(&machine, 0, &format!("member remove {}", line.split(',').next().expect("its id")));
+    c.wait();
+    machine.ask(&url("CLIENT3"), "put last entry");
+    d.stop();
+    drop((a, b));
+
+    machine.ok("rm -r a.etcd b.etcd c.etcd");
+    let [a, b, c] = [0, 1, 2].map(|rank| start(&machine, rank, ""));
+    // The new history gets the longer log.
+    for number in 0..30 {
+        ask(&machine, number % 3, &format!("put other {number}"));
+    }
+    let d = start_added(&machine, "");
+    let status = wait_for_status(&machine, "accepted after the loss, at a, b, c:");
+    assert!(status.contains("restart d once with --force-new-cluster"), "{status}");
+    assert!(
+        status.contains(&format!("lacks d, whose peer URL is http://127.0.0.1:{}", machine.port("PEER3")))
+    );
+    c.stop();
+    assert_refused(start(&machine, 2, FORCE), "d has the cluster's data");
+
+    // The founders remember `d` while it is down.
+    d.stop();
+    a.stop();
+    b.stop();
+    let _founders = [0, 1, 2].map(|rank| start(&machine, rank, ""));
+    wait_for_status(&machine, "start what is down first");
+
+    let mut d = start_added(&machine, FORCE);
+    d.wait_for_words("The writes that a, b, c accepted after a loss of data are given up");
+    assert_eq!(machine.ask(&url("CLIENT3"), "get old --print-value-only"), "yes\n");
+}
+
+// Guarantee (recovery): A member that lists only itself is not forced beside a member that has told
+// it of its loss.
+#[test]
+fn a_single_founder_on_an_empty_disk_asks_the_member_that_knows_it() {
+    let machine = Machine::new();
+    let start_alone = |flags: &str| {
+        let peer = url("PEER");
+        let flags = format!("--initial-advertise-peer-urls {peer} --initial-cluster a={peer} {flags}");
+        machine.start(&serve("a", &url("CLIENT"), &peer, &flags))
+    };
+    let a = start_alone("");
+    ask(&machine, 0, "put old yes");
+    add_member(&machine, 1).stop();
+    drop(a);
+
+    machine.ok("rm -r a.etcd");
+    let a = start_alone("");
+    ask(&machine, 0, "put other history");
+    let _d = start_added(&machine, "");
+    wait_for_status(&machine, "restart d once with --force-new-cluster");
+    a.stop();
+    assert_refused(start_alone(FORCE), "d has the cluster's data");
+}
+
 /// Stopped members, of which `c` lacks the key `new`.
 fn with_one_behind() -> Machine {
     let machine = Machine::new();

@@ -16,9 +16,9 @@ use tempfile::NamedTempFile;
 /// The exit code, the standard output and the standard error of a script.
 pub type Outcome = (i32, String, String);
 
-const PORTS: [&str; 6] = ["CLIENT", "PEER", "METRICS", "EXTRA", "CLIENT2", "PEER2"];
+const PORTS: [&str; 8] = ["CLIENT", "PEER", "METRICS", "EXTRA", "CLIENT2", "PEER2", "CLIENT3", "PEER3"];
 
-/// Its scripts get the variables of `setups/README.md` and two more ports. The links `synod`,
+/// Its scripts get the variables of `setups/README.md` and four more ports. The links `synod`,
 /// `etcd`, `etcdctl` and `etcdutl` are in their `PATH`, and connect to the port `CLIENT` by
 /// default.
 pub struct Machine {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use synod_database::change::Change;
-use synod_database::guard::{Condition, Lineage};
+use synod_database::guard::{Condition, Lineage, PeerData};
 use synod_database::node::{Command, Reply};
 use synod_database::raft::Term;
 use synod_database::{MembershipAction, MembershipChange, MembershipRefusal, Observed, Survivor};
@@ -216,11 +216,16 @@ impl MemberHandle {
 
     /// The answer to a process that asks about the cluster on the peer port.
     pub(crate) fn introduction(&self) -> String {
+        self.describe_members().to_text_with(&self.own_data())
+    }
+
+    /// What this member tells others about its data.
+    pub(crate) fn own_data(&self) -> PeerData {
         let raft = self.shared.raft_status();
         let view = self.shared.view().ok();
         let survivor =
             view.and_then(|view| Survivor::of(&view, Term(raft.term), raft.last_committed).ok().flatten());
-        let mut data = synod_database::guard::PeerData::default();
+        let mut data = PeerData::default();
         data.has_leader = raft.leader.is_some();
         data.survivor = survivor;
         data.last = Some(raft.last);
@@ -230,7 +235,8 @@ impl MemberHandle {
         data.has_damage =
             self.shared.store.views.damage().is_some() || !self.shared.damage.report().damage.is_none();
         data.voters.clone_from(&self.shared.members.state().configuration.voters);
-        self.describe_members().to_text_with(&data)
+        data.unlisted = self.shared.unlisted.peers();
+        data
     }
 
     /// The JSON that etcd has at a path of its peer port, where Patroni looks for the client URLs.

@@ -1,7 +1,8 @@
 //! What a member says about lost data, to the code that has started it and to its operator.
 //!
 //! A *standing* is what a member tells its peers about itself: whether it has all its data, and
-//! where its log ends. Without a leader, the advice for the operator comes from all standings.
+//! where its log ends. Without a leader, the advice for the operator comes from all standings. A
+//! [survey](crate::engine::survey) adds the members that a forced start would find as well.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use synod_database::guard::{Condition, Standing, advice, advised_member};
 use synod_machine::NodeId;
 
 use super::MemberHandle;
-use crate::engine::state::recovery::{Heard, RECOVERING};
+use crate::engine::state::recovery::{Findings, Heard, RECOVERING};
 
 /// A peer without a link counts as heard for this long after its greeting. A diverged member has no
 /// links, and greets at each attempt to connect.
@@ -20,6 +21,13 @@ const HEARD_FOR: Duration = Duration::from_secs(10);
 const DIVERGED: &str = "this member has committed entries since its loss, and waits for a peer that has a leader. If \
     the others have one and this does not end, keep its directory, which has the only copy of those entries, and start \
     it on an empty one";
+
+/// What the advice is derived from.
+struct Grounds {
+    /// The standings of all members that were heard or have answered, corrected by the findings.
+    standings: BTreeMap<NodeId, Option<Standing>>,
+    findings: Findings,
+}
 
 impl MemberHandle {
     /// Whether the member has failed only because it has learned that it has lost data. Start it
@@ -46,14 +54,42 @@ impl MemberHandle {
 
     /// What the operator has to do, if the cluster cannot repair itself.
     pub(crate) fn advice(&self) -> Option<String> {
-        let standings = self.standings_without_leader()?;
-        let advice = advice(&standings)?;
-        Some(advice.sentences(|id| self.name_of(id)))
+        let Grounds { standings, findings } = self.grounds_for_advice()?;
+        let mut advice = advice(&standings)?;
+        advice.unheard.extend(findings.silent.iter().filter(|id| !standings.contains_key(id)));
+        advice.newest.take_if(|newest| findings.incomparable.contains(newest));
+        let name = |id| findings.names.get(&id).cloned().unwrap_or_else(|| self.name_of(id));
+        Some(advice.sentences(name) + &findings.locations)
     }
 
     /// The member that may be forced, if those that this one does not hear are lost for good.
     pub(super) fn member_to_force(&self) -> Option<NodeId> {
-        advised_member(&self.standings_without_leader()?)
+        let Grounds { standings, findings } = self.grounds_for_advice()?;
+        advised_member(&standings).filter(|advised| !findings.incomparable.contains(advised))
+    }
+
+    /// Whether the member list may lack the member to force: there is no leader, and members have
+    /// lost data, or an unlisted peer is known.
+    pub(crate) fn needs_survey(&self) -> bool {
+        let Some(standings) = self.standings_without_leader() else { return false };
+        advice(&standings).is_some() || !self.shared.unlisted.peers().is_empty()
+    }
+
+    /// `None` while this member knows a leader, or waits for its first survey.
+    fn grounds_for_advice(&self) -> Option<Grounds> {
+        let mut standings = self.standings_without_leader()?;
+        let findings =
+            if self.needs_survey() { self.shared.recovery.findings()? } else { Findings::default() };
+        for (id, standing) in &findings.unlisted {
+            // A standing that the peer has sent itself is newer.
+            standings.entry(*id).or_insert_with(|| standing.clone());
+        }
+        for id in &findings.diverged {
+            if let Some(Some(standing)) = standings.get_mut(id) {
+                standing.condition = Condition::Diverged;
+            }
+        }
+        Some(Grounds { standings, findings })
     }
 
     /// The standings of this member and of those that it hears; `None` while it knows a leader. A
@@ -81,7 +117,7 @@ impl MemberHandle {
     }
 
     /// A name that all members give a member, also those whose store is empty.
-    fn name_of(&self, id: NodeId) -> String {
+    pub(crate) fn name_of(&self, id: NodeId) -> String {
         let published = self.shared.members.state().attributes.get(&id).map(|known| known.name.clone());
         published.unwrap_or_else(|| self.config.name_or_id(id.0))
     }

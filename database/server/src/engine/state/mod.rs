@@ -37,6 +37,7 @@ use synod_database::node::Job;
 use synod_database::raft;
 use synod_datadir::lives::LivesFile;
 use synod_datadir::outcomes::OutcomesFile;
+use synod_datadir::unlisted::UnlistedFile;
 use synod_datadir::{StoreView, panic_text};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::FjallViews;
@@ -106,6 +107,8 @@ pub struct Shared {
     writers: Writers,
     /// The file with what the member knows of its own lives and its peers'. It holds the guard.
     pub lives: LivesFile,
+    /// The file with the peers that the member has met, although its member list lacks them.
+    pub unlisted: UnlistedFile,
     /// The files with the outcomes of the entries that a start would apply again.
     pub outcomes: OutcomesFile,
     pub recovery: Recovery,
@@ -178,6 +181,7 @@ pub struct SharedParts {
     pub metrics: Arc<Metrics>,
     pub members: Members,
     pub lives: LivesFile,
+    pub unlisted: UnlistedFile,
     pub shards: Shards,
     pub freshness: Freshness,
     pub moving: Moving,
@@ -211,6 +215,7 @@ impl Shared {
             backups: Backups::default(),
             writers: Writers::default(),
             lives: parts.lives,
+            unlisted: parts.unlisted,
             outcomes: parts.outcomes,
             recovery: Recovery::default(),
             freshness: parts.freshness,

@@ -4,7 +4,7 @@
 //! A recovery always begins with a start. A member that learns of its loss saves its condition and
 //! fails, and [`Recovery::must_restart`] tells its owner to start it again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -29,6 +29,25 @@ pub struct Recovery {
     /// Whether the directory is ready for a restart. It is locked while that is being prepared.
     must_restart: Mutex<bool>,
     standings: Mutex<BTreeMap<NodeId, Heard>>,
+    /// `None` while the advice needs no survey, and until the first one has ended.
+    findings: Mutex<Option<Findings>>,
+}
+
+/// What the last [survey](crate::engine::survey) adds to the standings that the peers send.
+#[derive(Clone, Default)]
+pub struct Findings {
+    /// The standings of the members that have answered, although the member list lacks them.
+    pub unlisted: BTreeMap<NodeId, Option<Standing>>,
+    /// The members that the list lacks, and that have not answered.
+    pub silent: BTreeSet<NodeId>,
+    /// The names of both kinds of members.
+    pub names: BTreeMap<NodeId, String>,
+    /// Sentences that say where these members are, to be appended to the advice.
+    pub locations: String,
+    /// The members that have diverged, whether or not they know it.
+    pub diverged: BTreeSet<NodeId>,
+    /// The members whose forced start would be refused, because a peer may have another history.
+    pub incomparable: BTreeSet<NodeId>,
 }
 
 /// A peer's last report of its standing, which says among other things whether it has all its data.
@@ -64,6 +83,14 @@ impl Recovery {
     pub fn standings(&self) -> MutexGuard<'_, BTreeMap<NodeId, Heard>> {
         self.standings.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    pub fn findings(&self) -> Option<Findings> {
+        self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub fn set_findings(&self, findings: Option<Findings>) {
+        *self.findings.lock().unwrap_or_else(PoisonError::into_inner) = findings;
+    }
 }
 
 impl Shared {
@@ -79,6 +106,14 @@ impl Shared {
         situation.voters.clone_from(&self.members.state().configuration.voters);
         situation.is_restored = self.lives.record().is_restored;
         situation
+    }
+
+    /// Notes a peer that the member list lacks, for a later forced start. This may wait for the
+    /// disk.
+    pub fn note_unlisted(&self, peer: NodeId, urls: Vec<String>) {
+        if let Err(error) = self.unlisted.note(peer, urls) {
+            tracing::warn!(%error, "cannot note a peer that the member list lacks: a forced start may overlook it");
+        }
     }
 }
 

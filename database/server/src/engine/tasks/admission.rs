@@ -18,6 +18,7 @@ use bytes::Bytes;
 use synod_database::codec::Codec;
 use synod_database::guard::{Condition, Greeting, Standing, Verdict};
 use synod_database::lives::{Mismatch, Sighting};
+use synod_database::peers::Roster;
 use synod_database::raft::EntryId;
 use synod_datadir::MemberConfig;
 use synod_machine::NodeId;
@@ -79,6 +80,20 @@ impl Admission {
             guard.accused(pair, Mismatch::OtherDirectory, &situation)
         };
         let _ = self.follow(NodeId(peer), verdict);
+    }
+
+    /// Notes a peer that the member list lacks, unless this member is sound and has a leader. Such
+    /// a member gets the newer list at once.
+    fn note_if_unlisted(&self, peer: NodeId, roster: &Roster) {
+        let shared = &self.shared;
+        let is_sound = shared.lives.record().guard.condition == Condition::Sound;
+        if is_sound && shared.raft_status().leader.is_some() {
+            return;
+        }
+        let is_listed = shared.members.state().all(&self.config).iter().any(|member| member.id == peer.0);
+        if !is_listed && let Some(urls) = roster.urls_of(peer) {
+            shared.note_unlisted(peer, urls.to_vec());
+        }
     }
 
     /// Does what a verdict demands. The error is the reason for refusing the peer.
@@ -172,6 +187,8 @@ impl Greeter for Admission {
         let verdict = lives.record().guard.meet(pair, published_directory, &greeting, &situation);
         if verdict != Verdict::Foreign {
             recovery.hear(peer, greeting.standing);
+            // This comes first, because the verdict may end the member.
+            self.note_if_unlisted(peer, &greeting.roster);
         }
         self.follow(peer, verdict)?;
         // The roster of a known peer is adopted only here, once the guard has admitted that peer.

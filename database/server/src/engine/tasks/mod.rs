@@ -9,4 +9,5 @@ pub mod members;
 pub mod moving;
 pub mod recovery;
 pub mod store_format;
+pub mod survey;
 pub mod votes;

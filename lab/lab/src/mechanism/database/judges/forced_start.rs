@@ -7,8 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_database::guard::{self, Condition, Guard, PeerData, Situation, Standing};
-use synod_database::lives::Lives;
+use synod_database::guard::{self, PeerData};
 use synod_database::raft::{EntryId, Raft};
 use synod_machine::NodeId;
 use synod_sim::{Stream, Violation};
@@ -93,7 +92,7 @@ impl<'v> Outage<'v> {
     }
 
     fn obey(&self) -> Result<NodeId, Violation> {
-        let heard = self.answers.iter().map(|(node, data)| (*node, Some(standing_of(data))));
+        let heard = self.answers.iter().map(|(node, data)| (*node, data.standing()));
         let advised = match self.flaw {
             Some(DriverFlaw::AdviceIgnoresLogs) => self.logs.keys().next().copied(),
             _ => guard::advice(&heard.collect()).and_then(|advice| advice.newest),
@@ -130,16 +129,4 @@ impl<'v> Outage<'v> {
         }
         Ok(())
     }
-}
-
-/// What a member tells its peers about itself.
-fn standing_of(data: &PeerData) -> Standing {
-    let mut guard = Guard::new(Lives::new(0));
-    if data.is_recovering {
-        guard.condition = Condition::Recovering;
-    }
-    let mut situation = Situation::default();
-    situation.last = data.last.unwrap_or_default();
-    situation.voters.clone_from(&data.voters);
-    guard.standing(&situation)
 }

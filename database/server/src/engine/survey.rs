@@ -1,0 +1,133 @@
+//! Asks every member that can be found about its data, for a forced start and for the advice on it.
+//!
+//! One member's list is not enough for that. It may be older than the cluster's, or be the list of
+//! a cluster that members on empty disks have founded. So a survey also asks the
+//! [unlisted peers](synod_datadir::unlisted), and every member that an answer names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use synod_database::MEMBERS_MAX;
+use synod_database::guard::{PeerData, mark_diverged};
+use synod_datadir::membership::Membership;
+use synod_datadir::{MemberConfig, PeerMember};
+use synod_machine::NodeId;
+use synod_transport::TlsOptions;
+
+use super::join::ask_briefly;
+
+/// No further URLs are asked after this many. It is enough for two full lists with two URLs each.
+const URLS_MAX: usize = 4 * MEMBERS_MAX;
+
+/// What the members have answered.
+pub(super) struct Survey {
+    /// The data of the member that asks. Here and in `peers`, `is_diverged` is also set if only the
+    /// other answers show it.
+    pub own: PeerData,
+    /// The data of the other members that have answered.
+    pub peers: BTreeMap<NodeId, PeerData>,
+    /// All other members that were named, with an empty name if no list has one.
+    pub members: BTreeMap<NodeId, PeerMember>,
+}
+
+/// The answer at one URL.
+struct Answer {
+    author: NodeId,
+    data: PeerData,
+    /// The author's list. It is empty if the author does not run yet.
+    listed: Vec<PeerMember>,
+}
+
+impl Survey {
+    /// Asks the `listed` members, and those that `own` or an answer names. Each round of newly
+    /// named members takes at most a second.
+    pub async fn take(
+        config: &MemberConfig,
+        tls: &TlsOptions,
+        listed: Vec<PeerMember>,
+        own: PeerData,
+    ) -> Survey {
+        let me = NodeId(config.member_id);
+        let mut members = BTreeMap::new();
+        let mut answers = BTreeMap::new();
+        let mut asked = BTreeSet::new();
+        let mut named = listed;
+        named.extend(unlisted_peers(&own));
+
+        while !named.is_empty() {
+            let mut questions = Vec::new();
+            for member in named.drain(..).filter(|member| member.id != me.0) {
+                let id = NodeId(member.id);
+                for url in &member.urls {
+                    if !answers.contains_key(&id) && asked.len() < URLS_MAX && asked.insert(url.clone()) {
+                        questions.push(ask(config, tls, id, url.clone()));
+                    }
+                }
+                add_member(&mut members, member);
+            }
+            for Answer { author, data, listed } in join_all(questions).await.into_iter().flatten() {
+                named.extend(listed);
+                named.extend(unlisted_peers(&data));
+                answers.insert(author, data);
+            }
+        }
+
+        // This also replaces the member's own answer, if another member's URL has led to it.
+        answers.insert(me, own);
+        mark_diverged(&mut answers);
+        let own = answers.remove(&me).expect("the member's own data was just inserted");
+        Survey { own, peers: answers, members }
+    }
+
+    /// The members that were named, and have not answered.
+    pub fn silent(&self) -> Vec<NodeId> {
+        self.members.keys().copied().filter(|id| !self.peers.contains_key(id)).collect()
+    }
+
+    /// The name of another member, or its id if it has none.
+    pub fn name_of(&self, id: NodeId) -> String {
+        match self.members.get(&id) {
+            Some(member) if !member.name.is_empty() => member.name.clone(),
+            _ => format!("{:x}", id.0),
+        }
+    }
+
+    /// A sentence for each of these members, which the member `own_name` does not list, to tell the
+    /// operator where it is. Each begins with the full stop of the text before it.
+    pub fn locate(&self, unlisted: impl Iterator<Item = NodeId>, own_name: &str) -> String {
+        let mut text = String::new();
+        for id in unlisted {
+            let Some(member) = self.members.get(&id) else { continue };
+            text += &format!(
+                ". The member list of {own_name} lacks {}, whose peer URL is {}",
+                self.name_of(id),
+                member.urls.join(" or ")
+            );
+        }
+        text
+    }
+}
+
+/// Adds a member that is new, and otherwise fills in its name if that was missing.
+fn add_member(members: &mut BTreeMap<NodeId, PeerMember>, member: PeerMember) {
+    let name = member.name.clone();
+    let known = members.entry(NodeId(member.id)).or_insert(member);
+    if known.name.is_empty() {
+        known.name = name;
+    }
+}
+
+fn unlisted_peers(data: &PeerData) -> impl Iterator<Item = PeerMember> {
+    data.unlisted.iter().map(|(id, urls)| PeerMember::at(id.0, String::new(), urls.clone()))
+}
+
+/// Asks at a URL of the member `expected`. `None` unless a member of this cluster answers.
+async fn ask(config: &MemberConfig, tls: &TlsOptions, expected: NodeId, url: String) -> Option<Answer> {
+    let text = ask_briefly(&url, config, tls).await?;
+    let data = Membership::peer_data(&text)?;
+    // A member that can read none of its files does not know its own id.
+    let author = if data.is_waiting { expected } else { Membership::author(&text, config.cluster_id)? };
+    let known = Membership::parse(&text).map(|membership| membership.members).unwrap_or_default();
+    let listed = known.into_iter().map(|member| PeerMember::at(member.id, member.name, member.peer_urls));
+    Some(Answer { author, data, listed: listed.collect() })
+}
