@@ -10,9 +10,9 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use crate::config::{StartError, directory_error};
-use crate::force_mark;
 use crate::membership::{self, Membership};
 use crate::removal::{self, Proof};
+use crate::{force_mark, unlisted};
 
 const NEXT: &str = "member.next";
 
@@ -45,6 +45,7 @@ pub fn set_diverged_aside(data_dir: &Path) -> Result<bool, StartError> {
             (1..).map(|number| format!("diverged-{number}")).find(is_free).expect("numbers do not end");
         let kept = data_dir.join(&name);
         membership::create_directory(&kept)?;
+        unlisted::forget_all(&member);
         move_linked_log(&member, &next, &name).map_err(directory_error(&member))?;
         fs::rename(&member, kept.join("member"))
             .and_then(|()| sync(&kept))
@@ -107,9 +108,27 @@ fn sync(directory: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use synod_database::guard::Condition;
+    use synod_machine::NodeId;
 
     use super::*;
+    use crate::unlisted::UnlistedFile;
     use crate::{MemberConfig, PeerMember, condition};
+
+    // Guarantee (recovery): A directory that is set aside forgets its unlisted peers, so that a copy
+    // of it can be forced beside them.
+    #[test]
+    fn a_directory_that_is_set_aside_has_no_unlisted_peers() {
+        let data = tempfile::tempdir().unwrap();
+        let own = PeerMember::at(1, "a".to_owned(), vec!["http://a:2380".to_owned()]);
+        let known = Membership::of(&MemberConfig::of_directory(data.path().to_owned(), 7, 1, vec![own]));
+        membership::found(data.path(), &known).unwrap();
+        UnlistedFile::open(data.path()).note(NodeId(2), vec!["http://b:2380".to_owned()]).unwrap();
+        assert_eq!(unlisted::read(data.path()).len(), 1);
+
+        prepare(data.path(), &known).unwrap();
+        assert!(set_diverged_aside(data.path()).unwrap());
+        assert!(unlisted::read(&data.path().join("diverged-1")).is_empty());
+    }
 
     // Guarantee (recovery): The data of a diverged member is kept, also if its log is on another
     // disk.

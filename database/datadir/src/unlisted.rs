@@ -97,6 +97,18 @@ pub fn read(data_dir: &Path) -> PeerUrls {
     peers.unwrap_or_default()
 }
 
+/// Forgets all peers in a member's directory that is set aside. Their cluster goes on without it,
+/// and a copy of it must be able to start alone, so that its keys can be read.
+pub(crate) fn forget_all(directory: &Path) {
+    if !directory.join(FILE).exists() {
+        return;
+    }
+    // The directory may be set aside because its disk fails, so an error must not stop that.
+    if let Err(error) = checked_file::write(directory, FILE, &to_json(&PeerUrls::new()).to_string()) {
+        tracing::warn!(%error, "cannot empty the file `{FILE}`: delete it in a copy before you force that copy");
+    }
+}
+
 fn parse(content: &str) -> Option<PeerUrls> {
     let text = checked_file::verify(content)?;
     from_json(&serde_json::from_str(text).ok()?)

@@ -61,6 +61,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("database/server/src/engine/tasks/admission.rs", 1, "the next progress is saved"),
     ("database/server/src/engine/tasks/members.rs", 1, "the members are saved at their next change"),
     ("database/server/src/engine/tasks/recovery.rs", 2, "the next start repeats the recovery"),
+    ("database/server/src/engine/tasks/survey.rs", 2, "the next round notes or forgets the peers"),
     ("database/server/src/engine/threads/read_ahead.rs", 1, "the other threads read the keys"),
     ("database/server/src/engine/watchdog.rs", 2, "the watchdog misses its answer, and stops the member"),
     ("database/server/src/http/dispatch.rs", 4, "the call fails"),

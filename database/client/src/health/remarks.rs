@@ -206,27 +206,58 @@ impl Report {
         let newest = answering.max_by_key(|member| self.recency(member))?;
         if let Some(advice) = newest.errors().find(|error| Error::of(error) == Error::Advice) {
             // The member's text begins with "too", which gets a capital here.
-            return Some(format!("T{}.{}", &advice[1..], self.advice_on_older_versions(newest)));
+            let advice = format!("T{}.{}", &advice[1..], self.advice_on_older_versions(newest));
+            return Some(self.with_overlooked_members(advice));
         }
 
         let chosen = self.diagnosis(newest).member_to_force?;
         let down = Vec::from_iter(self.silent().map(name));
         let chosen_answers = self.answering().any(|(member, _)| member.id == chosen);
-        if down.is_empty() || !chosen_answers || self.failures_allowed().is_some() {
+        if down.is_empty() || self.failures_allowed().is_some() {
             return None;
         }
+        let is_chosen_listed = self.members.iter().any(|member| member.member.id == chosen);
         let chosen = self.name_of(chosen);
+        if !is_chosen_listed {
+            return Some(format!(
+                "Start {} again. If that is not possible, run this command at the member {chosen}, which was added \
+                 later, and has the newest data.",
+                listed(&down)
+            ));
+        }
+        if !chosen_answers {
+            return None;
+        }
         if self.shards.is_some() {
             // The sentences about the shards have the rest.
             return Some(format!("Of the members that answer, {chosen} has the newest data."));
         }
-        Some(format!(
+        let advice = format!(
             "Start {0} again. If that is not possible, leave {0} stopped, and restart {chosen} once with \
              --force-new-cluster. It has the newest data of the members that answer, and the writes that it lacks \
              are lost.{1}",
             listed(&down),
             self.advice_on_older_versions(newest)
-        ))
+        );
+        Some(self.with_overlooked_members(advice))
+    }
+
+    /// Adds a warning about the members that answer, but are neither listed nor named in the
+    /// `advice`. The listed members do not know them, so their advice has not compared those logs.
+    fn with_overlooked_members(&self, advice: String) -> String {
+        let words =
+            BTreeSet::from_iter(advice.split_whitespace().map(|word| word.trim_end_matches([',', '.', ':'])));
+        let mut overlooked = Vec::from_iter(self.unlisted.iter().map(|member| name(&member.member)));
+        overlooked.retain(|name| !words.contains(name.as_str()));
+        if overlooked.is_empty() {
+            return advice;
+        }
+        format!(
+            "{advice} This advice leaves out the data of {}, which the member list lacks. Unless you have removed \
+             such a member, it may have writes that no other has: read its keys with `--consistency=s` before you \
+             decide, and keep its data directory.",
+            listed(&overlooked)
+        )
     }
 
     fn recency(&self, member: &MemberStatus) -> Recency {

@@ -408,6 +408,22 @@ fn a_forced_start_is_advised_only_while_no_member_knows_a_leader() {
     assert_eq!(advice(3), None);
 }
 
+// Guarantee (recovery): The advice to force a member warns of a member that answers, and that the
+// others do not know.
+#[test]
+fn the_advice_to_force_does_not_pass_over_a_member_that_is_not_listed() {
+    let mut summaries = [summary(3, 0, &[1, 2, 3], 30), summary(4, 0, &[1, 2, 4], 8)];
+    summaries[0].status.raft_applied_index = 100;
+    summaries[0].diagnosis.member_to_force = Some(3);
+    let advice = roll_call(summaries).report().advice().expect("advice");
+    assert!(advice.contains("restart n3 once") && advice.contains("leaves out the data of n4,"), "{advice}");
+
+    let mut behind = summary(3, 0, &[1, 2, 3], 30);
+    behind.diagnosis.member_to_force = Some(4);
+    let advice = roll_call([behind]).report().advice().expect("advice");
+    assert!(advice.contains("run this command at the member 4, which was added later"), "{advice}");
+}
+
 #[test]
 fn the_advice_to_force_names_the_older_versions_that_would_prevent_it() {
     let advice = |chosen| {

@@ -24,16 +24,27 @@ pub struct Advice {
     /// The voters that have not been heard. They may have newer data, or complete a majority.
     pub unheard: BTreeSet<NodeId>,
     /// The member with the newest log, which is the one to force. `None` if that is not known: a
-    /// member has not reported its log, or all that have are empty.
+    /// member has not reported its log, all that have are empty, or their logs cannot be compared.
     pub newest: Option<NodeId>,
     /// Whether none of the members that were heard has an entry.
     are_all_empty: bool,
+    /// The members whose logs may be of different histories, so that only a person can choose.
+    incomparable: BTreeSet<NodeId>,
 }
 
 /// The advice for a cluster of which these members were heard lately, this one included. `None`
 /// while there is a leader or can be one, and if no voter has lost data. A member without a
 /// standing runs a version that cannot recover, so it has all its data.
 pub fn advice(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<Advice> {
+    advice_with(heard, &BTreeSet::new())
+}
+
+/// As [`advice`], if the logs of some members are known to be
+/// [incomparable](super::incomparable). There is advice then even if no voter has lost data.
+pub fn advice_with(
+    heard: &BTreeMap<NodeId, Option<Standing>>,
+    incomparable: &BTreeSet<NodeId>,
+) -> Option<Advice> {
     let standings: BTreeMap<NodeId, &Standing> =
         heard.iter().filter_map(|(id, standing)| Some((*id, standing.as_ref()?))).collect();
     // The voters are those that the member with the newest log knows. The log of a diverged member
@@ -52,14 +63,16 @@ pub fn advice(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<Advice> {
     let has_majority = voters.len() - lost.len() - unheard.len() > voters.len() / 2;
     let has_leader = standings.values().any(|standing| standing.has_leader);
     let diverged = those(|condition| condition == Condition::Diverged);
-    if lost.is_empty() || has_majority || has_leader {
+    let has_loss = !lost.is_empty() || !incomparable.is_empty();
+    if !has_loss || has_majority || has_leader {
         return None;
     }
 
     let is_empty =
         |standing: &Option<Standing>| standing.as_ref().is_some_and(|it| it.last.index == Index(0));
     let are_all_empty = heard.values().all(is_empty);
-    Some(Advice { lost, diverged, unheard, newest: advised_member(heard), are_all_empty })
+    let newest = advised_member(heard).filter(|newest| !incomparable.contains(newest));
+    Some(Advice { lost, diverged, unheard, newest, are_all_empty, incomparable: incomparable.clone() })
 }
 
 /// The member to force if those that were not `heard` are lost for good. `None` if the start of
@@ -86,13 +99,23 @@ impl Advice {
             names.sort();
             names.join(", ")
         };
-        let mut text = format!(
-            "too few members have all their data to elect a leader. Data was lost at {}: if a disk is only not mounted, \
-             mount it and restart that member. ",
-            names(&self.lost)
-        );
+        let mut text = "too few members have all their data to elect a leader. ".to_owned();
+        if !self.lost.is_empty() {
+            text += &format!(
+                "Data was lost at {}: if a disk is only not mounted, mount it and restart that member. ",
+                names(&self.lost)
+            );
+        }
         if !self.unheard.is_empty() {
             text += &format!("There is no answer from {}: start what is down first. ", names(&self.unheard));
+        }
+        if self.newest.is_none() && !self.incomparable.is_empty() {
+            return format!(
+                "{text}If that is not possible, choose one of {}. They may have different histories, so their indexes \
+                 and revisions do not show which is newer. Read their keys with `--consistency=s`, stop the members \
+                 whose data you give up, and run `synod status` again",
+                names(&self.incomparable)
+            );
         }
         text += &match self.newest {
             Some(newest) => format!(

@@ -11,8 +11,8 @@
 //!    A diverged member has committed entries since it lost data. Its entries are of another
 //!    history, and count as older than any others.
 //! 4. No member that answers knows of a loss of this member's data that this one has yet to learn
-//!    of. Its log may then be of another history, however new it looks. That is also so if the two
-//!    know a third member with different directories.
+//!    of. Its log may then be of another history, however new it looks. That is also so if one of
+//!    the two may have gone on together with a third member that had lost data.
 //! 5. The member can read its log, and no member that answers waits for a file that it cannot read.
 //!    The error may pass, and until then nobody knows where that log ends.
 //! 6. Of several members with equal logs that are all being forced, one fixed member goes ahead.
@@ -24,13 +24,13 @@
 //! [`check_force`] decides about a start, and also about the member that the
 //! [advice](super::advice) names, so the two agree.
 
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
 use synod_raft::EntryId;
 
-use super::PeerData;
+use super::{Lineage, PeerData};
 use crate::lives::Mismatch;
 
 /// Why a member is not forced.
@@ -56,8 +56,8 @@ pub enum Objection {
     Waiting(NodeId),
     /// The member cannot read a part of its own log.
     UnreadableLog,
-    /// The member and this peer know a third member with different directories. So one of the two
-    /// has gone on with a member on an empty disk, and their logs cannot be compared.
+    /// The member or this peer may have gone on together with a third member that had lost data. So
+    /// their logs cannot be compared.
     OtherHistory(NodeId),
 }
 
@@ -110,8 +110,8 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
         return Err(Objection::UnnoticedLoss(*id));
     }
     let peers = &as_known_to(own, peers);
-    if let Some((id, _)) = peers.iter().find(|(_, peer)| may_have_other_history(own, peer)) {
-        return Err(Objection::OtherHistory(*id));
+    if let Some(id) = peer_with_other_history(own, peers) {
+        return Err(Objection::OtherHistory(id));
     }
 
     // Rule 3.
@@ -186,19 +186,51 @@ pub fn mark_diverged(members: &mut BTreeMap<NodeId, PeerData>) {
 pub fn incomparable(members: &BTreeMap<NodeId, PeerData>) -> BTreeSet<NodeId> {
     let mut found = BTreeSet::new();
     for (id, own) in members {
-        if as_known_to(own, members).values().any(|peer| may_have_other_history(own, peer)) {
+        let mut peers = members.clone();
+        peers.remove(id);
+        if peer_with_other_history(own, &as_known_to(own, &peers)).is_some() {
             found.insert(*id);
         }
     }
     found
 }
 
-/// Whether the logs of two members that both count as the cluster's may be of different histories.
-fn may_have_other_history(own: &PeerData, peer: &PeerData) -> bool {
+/// One of the `peers` whose log may be of another history than that of the member with the data
+/// `own`, although neither counts as diverged.
+fn peer_with_other_history(own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> Option<NodeId> {
     let is_of_cluster =
         |member: &PeerData| LogRank::of(member).is_some_and(|rank| rank.has_entries && rank.is_of_cluster);
-    let (Some(ours), Some(theirs)) = (&own.lineage, &peer.lineage) else { return false };
-    is_of_cluster(own) && is_of_cluster(peer) && ours.contradicts(theirs)
+    if !is_of_cluster(own) {
+        return None;
+    }
+    let ours = own.lineage.as_ref()?;
+
+    for (id, peer) in peers.iter().filter(|(_, peer)| is_of_cluster(peer)) {
+        let Some(theirs) = &peer.lineage else { continue };
+        // The member with the older log loses nothing that the advice does not name: if it has gone
+        // on with a diverged member, its writes are those of that member.
+        let is_newer_in_doubt = match LogRank::of(own).cmp(&LogRank::of(peer)) {
+            Ordering::Greater => may_have_followed_copy(ours, theirs, peers),
+            Ordering::Less => may_have_followed_copy(theirs, ours, peers),
+            Ordering::Equal => false,
+        };
+        if is_newer_in_doubt || ours.contradicts(theirs) {
+            return Some(*id);
+        }
+    }
+    None
+}
+
+/// Whether a member may have gone on together with one of the `peers` that has diverged on an older
+/// copy of its directory. That is so if the member has admitted that peer and knows nothing of its
+/// loss, while the `witness` does. It is not certain, because the member may have seen that peer
+/// only before the copy was made.
+fn may_have_followed_copy(member: &Lineage, witness: &Lineage, peers: &BTreeMap<NodeId, PeerData>) -> bool {
+    peers.iter().filter(|(_, peer)| peer.is_diverged).any(|(id, diverged)| {
+        let Some(copy) = &diverged.lineage else { return false };
+        let is_unaware = member.has_admitted(*id, copy) && copy.loss_known_to(*id, member).is_none();
+        is_unaware && matches!(copy.loss_known_to(*id, witness), Some(Mismatch::OlderCopy(_)))
+    })
 }
 
 /// The loss that `member`, whose id is `id`, would learn of in a handshake with another member, the
@@ -259,7 +291,7 @@ mod tests {
     use synod_raft::{Index, Term};
 
     use super::*;
-    use crate::guard::{Guard, Lineage};
+    use crate::guard::Guard;
     use crate::lives::Lives;
 
     /// One of five voters, whose log ends with this entry.
@@ -402,6 +434,25 @@ mod tests {
         assert_eq!(incomparable(&members), BTreeSet::new());
         let own = members.remove(&NodeId(2)).unwrap();
         assert_eq!(check_force(NodeId(2), &own, &members), Err(Objection::Newer(NodeId(4))));
+    }
+
+    // Guarantee (recovery): A member that may have gone on together with one on an older copy is
+    // not forced beside a member that knows of that loss, only because its log is longer.
+    #[test]
+    fn the_companion_of_an_older_copy_is_not_preferred_on_a_guess() {
+        let mut original = started(7);
+        let mut copy = original.clone();
+        original.begin(2, 0);
+        copy.begin(3, 0);
+        let diverged = with(&copy, PeerData { is_recovering: true, is_diverged: true, ..member(3, 90) });
+        let companion = with(&witness_of(1, &copy), member(3, 90));
+        let witness = |term| with(&witness_of(1, &original), member(term, 50));
+
+        let undecided = Err(Objection::OtherHistory(NodeId(4)));
+        assert_eq!(check(&companion, &[(1, &diverged), (4, &witness(2))]), undecided);
+        assert_eq!(check(&witness(2), &[(1, &diverged), (4, &companion)]), undecided);
+        assert_eq!(check(&witness(4), &[(1, &diverged), (4, &companion)]), Ok(()));
+        assert_eq!(check(&witness(4), &[(1, &diverged), (4, &witness(2))]), Ok(()));
     }
 
     #[test]

@@ -48,9 +48,9 @@ use crate::lives::{Credentials, Lives, Mismatch, Sighting};
 use crate::peers::Roster;
 
 pub use crate::repair::remnant::Remnant;
-#[doc(hidden)]
-pub use advice::advised_member;
 pub use advice::{Advice, advice};
+#[doc(hidden)]
+pub use advice::{advice_with, advised_member};
 #[doc(hidden)]
 pub use forcing::{Objection, as_known_to, check_force, incomparable, mark_diverged};
 #[doc(hidden)]

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use synod_database::guard::{Objection, PeerData, as_known_to, check_force};
+use synod_datadir::membership::Membership;
 use synod_datadir::{COPY_READABLE_SECTORS, MemberConfig, StartError, unlisted};
 use synod_machine::NodeId;
 use synod_transport::{ListenOptions, TlsOptions, Transport};
@@ -73,12 +74,16 @@ impl ForceInquiry {
     pub async fn decide(&self, mut own: PeerData) -> Result<String, String> {
         own.is_forcing = true;
         *lock(&self.own) = own.clone();
+        let mut list = Membership::of(&self.config);
+        // Without the file, the list counts as the oldest, so that no member is left out.
+        if let Ok(Some(saved)) = Membership::read(&self.config.data_dir) {
+            list.index = saved.index;
+        }
         let began = Instant::now();
         loop {
             // Only a round that begins after the wait shows that a member has stayed silent.
             let waited = began.elapsed();
-            let survey =
-                Survey::take(&self.config, &self.tls, self.config.members.clone(), own.clone()).await;
+            let survey = Survey::take(&self.config, &self.tls, &list, own.clone()).await;
             let rival = survey.peers.iter().find(|(_, peer)| peer.is_forcing).map(|(id, _)| *id);
             let patience = if rival.is_some() { RIVAL_TIME_MAX } else { SILENCE_MAX };
             let is_last_round = waited >= patience;
@@ -86,6 +91,11 @@ impl ForceInquiry {
             match (verdict, rival) {
                 // A rival does not tell the end of its log until it has read that.
                 (Err(Objection::Untold(_)), Some(_)) if !is_last_round => {}
+                // The rival may have the same objection, and must not take this member for silent.
+                (Err(objection @ (Objection::UnnoticedLoss(_) | Objection::OtherHistory(_))), Some(_)) => {
+                    tokio::time::sleep(WARNING_TIME).await;
+                    return Err(self.explain(objection, &survey) + &self.locate_unlisted(&survey));
+                }
                 (Err(objection), _) => {
                     return Err(self.explain(objection, &survey) + &self.locate_unlisted(&survey));
                 }
@@ -153,9 +163,9 @@ impl ForceInquiry {
                 survey.name_of(peer)
             ),
             Objection::OtherHistory(peer) => format!(
-                "this member or {0} has gone on together with a member on an empty disk, so their logs cannot be \
-                 compared. Start all other members without the flag, so that `synod status` can tell which has the \
-                 cluster's data. To give up the data of {0} instead, stop it first",
+                "this member or {0} may have gone on together with a member that had lost data, so their logs cannot \
+                 be compared. Start all members without the flag, and follow the advice of `synod status`. To give \
+                 up the data of {0} instead, stop it first",
                 survey.name_of(peer)
             ),
             Objection::Empty => format!(

@@ -26,7 +26,7 @@ pub(super) struct Survey {
     pub own: PeerData,
     /// The data of the other members that have answered.
     pub peers: BTreeMap<NodeId, PeerData>,
-    /// All other members that were named, with an empty name if no list has one.
+    /// The other members that have answered or should have, with an empty name if no list has one.
     pub members: BTreeMap<NodeId, PeerMember>,
 }
 
@@ -34,25 +34,22 @@ pub(super) struct Survey {
 struct Answer {
     author: NodeId,
     data: PeerData,
-    /// The author's list. It is empty if the author does not run yet.
-    listed: Vec<PeerMember>,
+    /// The author's list; `None` if the author does not run yet.
+    list: Option<Membership>,
 }
 
 impl Survey {
-    /// Asks the `listed` members, and those that `own` or an answer names. Each round of newly
-    /// named members takes at most a second.
-    pub async fn take(
-        config: &MemberConfig,
-        tls: &TlsOptions,
-        listed: Vec<PeerMember>,
-        own: PeerData,
-    ) -> Survey {
+    /// Asks the members of this member's `list`, and those that `own` or an answer names. Each round
+    /// of newly named members takes at most a second.
+    pub async fn take(config: &MemberConfig, tls: &TlsOptions, list: &Membership, own: PeerData) -> Survey {
         let me = NodeId(config.member_id);
         let mut members = BTreeMap::new();
         let mut answers = BTreeMap::new();
         let mut asked = BTreeSet::new();
-        let mut named = listed;
-        named.extend(unlisted_peers(&own));
+        let mut named = Vec::from_iter(listed_members(list).chain(unlisted_peers(&own)));
+        // A member that only older lists have was probably removed, so its silence means nothing.
+        // It is asked anyway, because an older list may also be that of another history.
+        let mut expected = BTreeSet::from_iter(named.iter().map(|member| NodeId(member.id)));
 
         while !named.is_empty() {
             let mut questions = Vec::new();
@@ -60,17 +57,24 @@ impl Survey {
                 let id = NodeId(member.id);
                 for url in &member.urls {
                     if !answers.contains_key(&id) && asked.len() < URLS_MAX && asked.insert(url.clone()) {
-                        questions.push(ask(config, tls, id, url.clone()));
+                        questions.push(ask(config, tls, expected.get(&id).copied(), url.clone()));
                     }
                 }
                 add_member(&mut members, member);
             }
-            for Answer { author, data, listed } in join_all(questions).await.into_iter().flatten() {
-                named.extend(listed);
-                named.extend(unlisted_peers(&data));
-                answers.insert(author, data);
+            for answer in join_all(questions).await.into_iter().flatten() {
+                if let Some(theirs) = &answer.list {
+                    named.extend(listed_members(theirs));
+                    if theirs.index >= list.index {
+                        expected.extend(theirs.members.iter().map(|member| NodeId(member.id)));
+                    }
+                }
+                named.extend(unlisted_peers(&answer.data));
+                expected.extend(answer.data.unlisted.keys());
+                answers.insert(answer.author, answer.data);
             }
         }
+        members.retain(|id, _| expected.contains(id) || answers.contains_key(id));
 
         // This also replaces the member's own answer, if another member's URL has led to it.
         answers.insert(me, own);
@@ -121,13 +125,24 @@ fn unlisted_peers(data: &PeerData) -> impl Iterator<Item = PeerMember> {
     data.unlisted.iter().map(|(id, urls)| PeerMember::at(id.0, String::new(), urls.clone()))
 }
 
-/// Asks at a URL of the member `expected`. `None` unless a member of this cluster answers.
-async fn ask(config: &MemberConfig, tls: &TlsOptions, expected: NodeId, url: String) -> Option<Answer> {
+fn listed_members(list: &Membership) -> impl Iterator<Item = PeerMember> {
+    list.members.iter().map(|member| PeerMember::at(member.id, member.name.clone(), member.peer_urls.clone()))
+}
+
+/// Asks at a URL, where the member `expected` should be. `None` unless a member of this cluster
+/// answers.
+async fn ask(
+    config: &MemberConfig,
+    tls: &TlsOptions,
+    expected: Option<NodeId>,
+    url: String,
+) -> Option<Answer> {
     let text = ask_briefly(&url, config, tls).await?;
     let data = Membership::peer_data(&text)?;
-    // A member that can read none of its files does not know its own id.
-    let author = if data.is_waiting { expected } else { Membership::author(&text, config.cluster_id)? };
-    let known = Membership::parse(&text).map(|membership| membership.members).unwrap_or_default();
-    let listed = known.into_iter().map(|member| PeerMember::at(member.id, member.name, member.peer_urls));
-    Some(Answer { author, data, listed: listed.collect() })
+    let author = match expected {
+        // A member that can read none of its files does not know its own id.
+        Some(id) if data.is_waiting => id,
+        _ => Membership::author(&text, config.cluster_id)?,
+    };
+    Some(Answer { author, data, list: Membership::parse(&text) })
 }

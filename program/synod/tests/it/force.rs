@@ -147,10 +147,17 @@ fn a_member_that_the_list_lacks_is_advised_and_asked() {
     c.stop();
     assert_refused(start(&machine, 2, FORCE), "d has the cluster's data");
 
-    // The founders remember `d` while it is down.
-    d.stop();
+    // Without `a` and `b`, nothing shows which history was the first.
+    let c = start(&machine, 2, "");
+    wait_for_status(&machine, "accepted after the loss, at a, b, c:");
     a.stop();
     b.stop();
+    wait_for_status(&machine, "choose one of c, d. They may have different histories");
+    c.stop();
+    assert_refused(start(&machine, 2, FORCE), "their logs cannot be compared");
+
+    // The founders remember `d` while it is down.
+    d.stop();
     let _founders = [0, 1, 2].map(|rank| start(&machine, rank, ""));
     wait_for_status(&machine, "start what is down first");
 

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_database::guard::{Condition, Standing, advice, advised_member};
+use synod_database::guard::{Condition, Standing, advice, advice_with, advised_member};
 use synod_machine::NodeId;
 
 use super::MemberHandle;
@@ -55,9 +55,8 @@ impl MemberHandle {
     /// What the operator has to do, if the cluster cannot repair itself.
     pub(crate) fn advice(&self) -> Option<String> {
         let Grounds { standings, findings } = self.grounds_for_advice()?;
-        let mut advice = advice(&standings)?;
+        let mut advice = advice_with(&standings, &findings.incomparable)?;
         advice.unheard.extend(findings.silent.iter().filter(|id| !standings.contains_key(id)));
-        advice.newest.take_if(|newest| findings.incomparable.contains(newest));
         let name = |id| findings.names.get(&id).cloned().unwrap_or_else(|| self.name_of(id));
         Some(advice.sentences(name) + &findings.locations)
     }

@@ -83,7 +83,7 @@ impl Admission {
     }
 
     /// Notes a peer that the member list lacks, unless this member is sound and has a leader. Such
-    /// a member gets the newer list at once.
+    /// a member gets the cluster's list from its leader.
     fn note_if_unlisted(&self, peer: NodeId, roster: &Roster) {
         let shared = &self.shared;
         let is_sound = shared.lives.record().guard.condition == Condition::Sound;

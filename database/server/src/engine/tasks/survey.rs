@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_database::guard::{Condition, incomparable};
-use synod_datadir::PeerMember;
 use synod_datadir::unlisted::PeerUrls;
 use synod_machine::NodeId;
 use synod_transport::TlsOptions;
@@ -51,10 +50,9 @@ pub async fn run(handle: MemberHandle, tls: TlsOptions) {
 
 async fn survey(handle: &MemberHandle, tls: &TlsOptions) -> Findings {
     let me = NodeId(handle.config.member_id);
-    let known = handle.describe_members().members;
-    let listed_ids = BTreeSet::from_iter(known.iter().map(|member| NodeId(member.id)));
-    let listed = known.into_iter().map(|member| PeerMember::at(member.id, member.name, member.peer_urls));
-    let survey = Survey::take(&handle.config, tls, listed.collect(), handle.own_data()).await;
+    let list = handle.describe_members();
+    let listed_ids = BTreeSet::from_iter(list.members.iter().map(|member| NodeId(member.id)));
+    let survey = Survey::take(&handle.config, tls, &list, handle.own_data()).await;
 
     let mut findings = Findings::default();
     let mut answers = survey.peers.clone();
@@ -69,7 +67,9 @@ async fn survey(handle: &MemberHandle, tls: &TlsOptions) -> Findings {
         match survey.peers.get(id) {
             Some(data) => {
                 findings.unlisted.insert(*id, data.standing());
-                to_note.insert(*id, member.urls.clone());
+                if !is_former {
+                    to_note.insert(*id, member.urls.clone());
+                }
             }
             // A peer that is behind still lists it, and nobody should start it again.
             None if is_former => continue,
