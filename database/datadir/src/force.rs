@@ -50,6 +50,8 @@ pub fn data_to_force(config: &MemberConfig) -> Result<PeerData, StartError> {
     data.is_diverged = checked.lives.guard.condition == Condition::Diverged;
     data.lineage = Some(Lineage::of(&checked.lives.guard));
     data.unlisted = unlisted::read(&config.data_dir);
+    // The member may have stopped just after its list had caught up.
+    data.unlisted.retain(|id, _| config.members.iter().all(|member| member.id != id.0));
     Ok(data)
 }
 

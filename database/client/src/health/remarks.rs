@@ -220,8 +220,8 @@ impl Report {
         let chosen = self.name_of(chosen);
         if !is_chosen_listed {
             return Some(format!(
-                "Start {} again. If that is not possible, run this command at the member {chosen}, which was added \
-                 later, and has the newest data.",
+                "Start {} again. If that is not possible, run `synod status` again with the endpoint of the member \
+                 {chosen} as well. That member was added later, and has the newest data.",
                 listed(&down)
             ));
         }
@@ -230,7 +230,8 @@ impl Report {
         }
         if self.shards.is_some() {
             // The sentences about the shards have the rest.
-            return Some(format!("Of the members that answer, {chosen} has the newest data."));
+            let advice = format!("Of the members that answer, {chosen} has the newest data.");
+            return Some(self.with_overlooked_members(advice));
         }
         let advice = format!(
             "Start {0} again. If that is not possible, leave {0} stopped, and restart {chosen} once with \
@@ -245,10 +246,14 @@ impl Report {
     /// Adds a warning about the members that answer, but are neither listed nor named in the
     /// `advice`. The listed members do not know them, so their advice has not compared those logs.
     fn with_overlooked_members(&self, advice: String) -> String {
-        let words =
-            BTreeSet::from_iter(advice.split_whitespace().map(|word| word.trim_end_matches([',', '.', ':'])));
-        let mut overlooked = Vec::from_iter(self.unlisted.iter().map(|member| name(&member.member)));
-        overlooked.retain(|name| !words.contains(name.as_str()));
+        let mut overlooked = Vec::new();
+        for MemberStatus { member, .. } in &self.unlisted {
+            // A member's advice has such a sentence for each unlisted member that it has found.
+            let is_located = |name: &str| advice.contains(&format!(" lacks {name}, whose peer URL is "));
+            if !is_located(&name(member)) && !is_located(&format!("{:x}", member.id)) {
+                overlooked.push(name(member));
+            }
+        }
         if overlooked.is_empty() {
             return advice;
         }

@@ -129,9 +129,8 @@ impl Views {
     fn advice_on_newer_revision(&self, leader: &View, stranger: &View) -> String {
         format!(
             "{0} has newer data than the cluster: revision {1}, where the leader has {2}. Keep its data directory. If \
-             you have forced the leader because {0} had gone on after a loss of data, that is expected. Otherwise, to \
-             go on from that, stop the others, and restart {0} once with --force-new-cluster. That gives up the writes \
-             that the cluster has accepted without {0}. To give up the data of {0} instead, stop it.",
+             you have given up its data on purpose, stop it. To go on from its data instead, stop the others, and \
+             restart {0} once with --force-new-cluster. That gives up the writes that the cluster has accepted without {0}.",
             self.name_of(stranger.id),
             stranger.revision,
             leader.revision

@@ -421,7 +421,7 @@ fn the_advice_to_force_does_not_pass_over_a_member_that_is_not_listed() {
     let mut behind = summary(3, 0, &[1, 2, 3], 30);
     behind.diagnosis.member_to_force = Some(4);
     let advice = roll_call([behind]).report().advice().expect("advice");
-    assert!(advice.contains("run this command at the member 4, which was added later"), "{advice}");
+    assert!(advice.contains("the endpoint of the member 4 as well"), "{advice}");
 }
 
 #[test]

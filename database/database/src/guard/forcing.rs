@@ -110,7 +110,7 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
         return Err(Objection::UnnoticedLoss(*id));
     }
     let peers = &as_known_to(own, peers);
-    if let Some(id) = peer_with_other_history(own, peers) {
+    if let Some(id) = peer_with_other_history(me, own, peers) {
         return Err(Objection::OtherHistory(id));
     }
 
@@ -188,16 +188,16 @@ pub fn incomparable(members: &BTreeMap<NodeId, PeerData>) -> BTreeSet<NodeId> {
     for (id, own) in members {
         let mut peers = members.clone();
         peers.remove(id);
-        if peer_with_other_history(own, &as_known_to(own, &peers)).is_some() {
+        if peer_with_other_history(*id, own, &as_known_to(own, &peers)).is_some() {
             found.insert(*id);
         }
     }
     found
 }
 
-/// One of the `peers` whose log may be of another history than that of the member with the data
-/// `own`, although neither counts as diverged.
-fn peer_with_other_history(own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> Option<NodeId> {
+/// One of the `peers` whose log may be of another history than that of the member `me`, with the
+/// data `own`, although neither counts as diverged.
+fn peer_with_other_history(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> Option<NodeId> {
     let is_of_cluster =
         |member: &PeerData| LogRank::of(member).is_some_and(|rank| rank.has_entries && rank.is_of_cluster);
     if !is_of_cluster(own) {
@@ -210,8 +210,10 @@ fn peer_with_other_history(own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -
         // The member with the older log loses nothing that the advice does not name: if it has gone
         // on with a diverged member, its writes are those of that member.
         let is_newer_in_doubt = match LogRank::of(own).cmp(&LogRank::of(peer)) {
-            Ordering::Greater => may_have_followed_copy(ours, theirs, peers),
-            Ordering::Less => may_have_followed_copy(theirs, ours, peers),
+            Ordering::Greater => {
+                is_left_out(me, own, *id, peer) || may_have_followed_copy(ours, theirs, peers)
+            }
+            Ordering::Less => is_left_out(*id, peer, me, own) || may_have_followed_copy(theirs, ours, peers),
             Ordering::Equal => false,
         };
         if is_newer_in_doubt || ours.contradicts(theirs) {
@@ -219,6 +221,12 @@ fn peer_with_other_history(own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -
         }
     }
     None
+}
+
+/// Whether a member has missed the addition of a peer, and is no voter for that peer. The cluster
+/// has then gone on without the member, so in one history the member's log would be the older one.
+fn is_left_out(id: NodeId, member: &PeerData, peer_id: NodeId, peer: &PeerData) -> bool {
+    member.unlisted.contains_key(&peer_id) && !peer.voters.contains(&id)
 }
 
 /// Whether a member may have gone on together with one of the `peers` that has diverged on an older
@@ -453,6 +461,16 @@ mod tests {
         assert_eq!(check(&witness(2), &[(1, &diverged), (4, &companion)]), undecided);
         assert_eq!(check(&witness(4), &[(1, &diverged), (4, &companion)]), Ok(()));
         assert_eq!(check(&witness(4), &[(1, &diverged), (4, &witness(2))]), Ok(()));
+    }
+
+    #[test]
+    fn a_longer_log_is_in_doubt_beside_an_unlisted_peer_that_has_other_voters() {
+        let unlisted = BTreeMap::from([(NodeId(4), Vec::new())]);
+        let own = with(&started(7), PeerData { unlisted, ..member(3, 90) });
+        let mut added = with(&started(8), member(2, 50));
+        assert_eq!(check(&own, &[(4, &added)]), Ok(()), "the addition is in the log, but not applied");
+        added.voters.remove(&NodeId(2));
+        assert_eq!(check(&own, &[(4, &added)]), Err(Objection::OtherHistory(NodeId(4))));
     }
 
     #[test]

@@ -91,12 +91,10 @@ impl ForceInquiry {
             match (verdict, rival) {
                 // A rival does not tell the end of its log until it has read that.
                 (Err(Objection::Untold(_)), Some(_)) if !is_last_round => {}
-                // The rival may have the same objection, and must not take this member for silent.
-                (Err(objection @ (Objection::UnnoticedLoss(_) | Objection::OtherHistory(_))), Some(_)) => {
-                    tokio::time::sleep(WARNING_TIME).await;
-                    return Err(self.explain(objection, &survey) + &self.locate_unlisted(&survey));
-                }
                 (Err(objection), _) => {
+                    if is_evidence_for_rivals(objection, &survey) {
+                        tokio::time::sleep(WARNING_TIME).await;
+                    }
                     return Err(self.explain(objection, &survey) + &self.locate_unlisted(&survey));
                 }
                 // A rival that has not heard this member may still go ahead.
@@ -110,6 +108,12 @@ impl ForceInquiry {
                 }
                 // A member is still silent, or a rival has yet to give up.
                 (Ok(()), _) => {}
+            }
+            // A rival that has named an unlisted peer may have exited before the next round.
+            for (id, urls) in survey.peers.values().flat_map(|peer| &peer.unlisted) {
+                if !self.is_listed(*id) {
+                    own.unlisted.insert(*id, urls.clone());
+                }
             }
             tokio::time::sleep(ASK_AGAIN_AFTER).await;
         }
@@ -141,6 +145,7 @@ impl ForceInquiry {
     /// The text of a refusal, with what the operator can do.
     fn explain(&self, objection: Objection, survey: &Survey) -> String {
         let Survey { own, peers, .. } = survey;
+        let is_in_doubt = |peer: NodeId| peers[&peer].is_forcing || survey.incomparable.contains(&peer);
         match objection {
             Objection::Leader(peer) => format!(
                 "the member at {} still has a leader, so this would create a second cluster. Remove the flag, or \
@@ -173,6 +178,12 @@ impl ForceInquiry {
                  and give it to the member that `synod status` names. If no member has any data, restore a backup",
                 self.config.data_dir.display()
             ),
+            // That peer may be refused itself.
+            Objection::Newer(peer) if own.is_diverged && is_in_doubt(peer) => {
+                "this member has only gone on from an empty disk or an older copy, and others may have the cluster's \
+                 data. Start all members without the flag, and follow the advice of `synod status`"
+                    .to_owned()
+            }
             Objection::Newer(peer) if own.is_diverged && !peers[&peer].is_diverged => format!(
                 "{0} has the cluster's data, and this member has only gone on from an empty disk or an older \
                  copy. Remove the flag here, and give it to {0}. To give up the data of {0} instead, stop it first",
@@ -234,10 +245,23 @@ impl ForceInquiry {
 
     /// Sentences that say where the members are that this one does not list.
     fn locate_unlisted(&self, survey: &Survey) -> String {
-        let is_listed = |id: &NodeId| self.config.members.iter().any(|member| member.id == id.0);
-        let unlisted = survey.members.keys().copied().filter(|id| !is_listed(id));
+        let unlisted = survey.members.keys().copied().filter(|id| !self.is_listed(*id));
         survey.locate(unlisted, &self.config.name_or_id(self.config.member_id))
     }
+
+    fn is_listed(&self, id: NodeId) -> bool {
+        self.config.members.iter().any(|member| member.id == id.0)
+    }
+}
+
+/// Whether a refused member should go on answering for a while, because a rival could go ahead
+/// wrongly if it took this member for silent.
+fn is_evidence_for_rivals(objection: Objection, survey: &Survey) -> bool {
+    let has_rival = survey.peers.values().any(|peer| peer.is_forcing);
+    let may_be_mutual = matches!(objection, Objection::UnnoticedLoss(_) | Objection::OtherHistory(_));
+    // The answer of a diverged member shows who has gone on with it, also to a rival that starts a
+    // moment later.
+    (has_rival && may_be_mutual) || survey.own.is_diverged
 }
 
 fn names_of(survey: &Survey, ids: Vec<NodeId>) -> String {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use synod_database::MEMBERS_MAX;
-use synod_database::guard::{PeerData, mark_diverged};
+use synod_database::guard::{PeerData, incomparable, mark_diverged};
 use synod_datadir::membership::Membership;
 use synod_datadir::{MemberConfig, PeerMember};
 use synod_machine::NodeId;
@@ -26,6 +26,8 @@ pub(super) struct Survey {
     pub own: PeerData,
     /// The data of the other members that have answered.
     pub peers: BTreeMap<NodeId, PeerData>,
+    /// The members, this one included, whose logs may be of different histories.
+    pub incomparable: BTreeSet<NodeId>,
     /// The other members that have answered or should have, with an empty name if no list has one.
     pub members: BTreeMap<NodeId, PeerMember>,
 }
@@ -79,8 +81,9 @@ impl Survey {
         // This also replaces the member's own answer, if another member's URL has led to it.
         answers.insert(me, own);
         mark_diverged(&mut answers);
+        let incomparable = incomparable(&answers);
         let own = answers.remove(&me).expect("the member's own data was just inserted");
-        Survey { own, peers: answers, members }
+        Survey { own, peers: answers, incomparable, members }
     }
 
     /// The members that were named, and have not answered.

@@ -5,7 +5,7 @@
 //! [survey](crate::engine::survey) adds the members that a forced start would find as well.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use synod_database::guard::{Condition, Standing, advice, advice_with, advised_member};
 use synod_machine::NodeId;
@@ -72,6 +72,18 @@ impl MemberHandle {
     pub(crate) fn needs_survey(&self) -> bool {
         let Some(standings) = self.standings_without_leader() else { return false };
         advice(&standings).is_some() || !self.shared.unlisted.peers().is_empty()
+    }
+
+    /// Forgets the standings of the peers that were `silent` in a survey that `began` at that time,
+    /// unless they have a link or have greeted since. The advice would otherwise name a member that
+    /// the operator has just stopped.
+    pub(crate) fn forget_standings(&self, silent: &[NodeId], began: Instant) {
+        let Some(transport) = self.transport.upgrade() else { return };
+        let links = transport.counts().peers;
+        self.shared.recovery.standings().retain(|peer, heard| {
+            let has_link = links.get(&peer.0).is_some_and(|link| link.up);
+            !silent.contains(peer) || has_link || heard.at >= began
+        });
     }
 
     /// `None` while this member knows a leader, or waits for its first survey.

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use synod_database::guard::{Condition, incomparable};
+use synod_database::guard::Condition;
 use synod_datadir::unlisted::PeerUrls;
 use synod_machine::NodeId;
 use synod_transport::TlsOptions;
@@ -52,13 +52,14 @@ async fn survey(handle: &MemberHandle, tls: &TlsOptions) -> Findings {
     let me = NodeId(handle.config.member_id);
     let list = handle.describe_members();
     let listed_ids = BTreeSet::from_iter(list.members.iter().map(|member| NodeId(member.id)));
+    let began = Instant::now();
     let survey = Survey::take(&handle.config, tls, &list, handle.own_data()).await;
+    handle.forget_standings(&survey.silent(), began);
 
     let mut findings = Findings::default();
-    let mut answers = survey.peers.clone();
-    answers.insert(me, survey.own.clone());
-    findings.diverged = answers.iter().filter(|(_, data)| data.is_diverged).map(|(id, _)| *id).collect();
-    findings.incomparable = incomparable(&answers);
+    let answers = survey.peers.iter().chain([(&me, &survey.own)]);
+    findings.diverged = answers.filter(|(_, data)| data.is_diverged).map(|(id, _)| *id).collect();
+    findings.incomparable.clone_from(&survey.incomparable);
 
     let mut to_note = PeerUrls::new();
     let mut names = BTreeMap::new();
