@@ -49,9 +49,10 @@ pub fn data_to_force(config: &MemberConfig) -> Result<PeerData, StartError> {
     data.is_waiting = data.is_recovering && matches!(checked.log.damage, Some(LogError::Io { .. }));
     data.is_diverged = checked.lives.guard.condition == Condition::Diverged;
     data.lineage = Some(Lineage::of(&checked.lives.guard));
+    data.listed = config.members.iter().map(|member| NodeId(member.id)).collect();
     data.unlisted = unlisted::read(&config.data_dir);
     // The member may have stopped just after its list had caught up.
-    data.unlisted.retain(|id, _| config.members.iter().all(|member| member.id != id.0));
+    data.unlisted.retain(|id, _| !data.listed.contains(id));
     Ok(data)
 }
 

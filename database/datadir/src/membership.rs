@@ -163,6 +163,8 @@ impl Membership {
         data.is_waiting = document["is_waiting"] == true;
         data.lineage =
             document["lineage"].as_str().and_then(|text| Lineage::decoded(BASE64.decode(text).ok()?));
+        let listed = document["listed"].as_array().into_iter().flatten();
+        data.listed = listed.filter_map(id).map(NodeId).collect();
         data.unlisted = unlisted::from_json(&document["unlisted"]).unwrap_or_default();
         if let (Some(term), Some(index)) = (id(&document["last_term"]), id(&document["last_index"])) {
             data.last = Some(EntryId { term: Term(term), index: Index(index) });
@@ -272,6 +274,7 @@ fn with_data(mut document: Value, data: &PeerData) -> String {
     document["has_damage"] = data.has_damage.into();
     document["voters"] = data.voters.iter().map(|voter| hex(voter.0)).collect();
     document["survivor"] = data.survivor.as_ref().map(|survivor| BASE64.encode(survivor.encoded())).into();
+    document["listed"] = data.listed.iter().map(|member| hex(member.0)).collect();
     document["unlisted"] = unlisted::to_json(&data.unlisted);
     if let Some(lineage) = &data.lineage {
         document["lineage"] = BASE64.encode(lineage.encoded()).into();

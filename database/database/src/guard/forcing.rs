@@ -223,10 +223,10 @@ fn peer_with_other_history(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, 
     None
 }
 
-/// Whether a member has missed the addition of a peer, and is no voter for that peer. The cluster
-/// has then gone on without the member, so in one history the member's log would be the older one.
+/// Whether a member has missed the addition of a peer, and that peer's list lacks the member. The
+/// cluster has then removed the member, whose log would hardly be the newer one in one history.
 fn is_left_out(id: NodeId, member: &PeerData, peer_id: NodeId, peer: &PeerData) -> bool {
-    member.unlisted.contains_key(&peer_id) && !peer.voters.contains(&id)
+    member.unlisted.contains_key(&peer_id) && !peer.listed.contains(&id)
 }
 
 /// Whether a member may have gone on together with one of the `peers` that has diverged on an older
@@ -444,8 +444,8 @@ mod tests {
         assert_eq!(check_force(NodeId(2), &own, &members), Err(Objection::Newer(NodeId(4))));
     }
 
-    // Guarantee (recovery): A member that may have gone on together with one on an older copy is
-    // not forced beside a member that knows of that loss, only because its log is longer.
+    // Guarantee (recovery): While a member that has diverged on an older copy answers, its possible
+    // companion is not forced beside a member that knows of that loss, only for its longer log.
     #[test]
     fn the_companion_of_an_older_copy_is_not_preferred_on_a_guess() {
         let mut original = started(7);
@@ -464,12 +464,15 @@ mod tests {
     }
 
     #[test]
-    fn a_longer_log_is_in_doubt_beside_an_unlisted_peer_that_has_other_voters() {
+    fn a_longer_log_is_in_doubt_beside_an_unlisted_peer_that_does_not_list_the_member() {
         let unlisted = BTreeMap::from([(NodeId(4), Vec::new())]);
         let own = with(&started(7), PeerData { unlisted, ..member(3, 90) });
-        let mut added = with(&started(8), member(2, 50));
+        let listed = [1, 2, 4].map(NodeId).into();
+        // A member that is being forced tells no voters.
+        let rival = PeerData { listed, voters: BTreeSet::new(), is_forcing: true, ..member(2, 50) };
+        let mut added = with(&started(8), rival);
         assert_eq!(check(&own, &[(4, &added)]), Ok(()), "the addition is in the log, but not applied");
-        added.voters.remove(&NodeId(2));
+        added.listed.remove(&NodeId(2));
         assert_eq!(check(&own, &[(4, &added)]), Err(Objection::OtherHistory(NodeId(4))));
     }
 

@@ -39,6 +39,9 @@ pub struct PeerData {
     /// The peer URLs of the members that it has met, although its member list lacks them. Versions
     /// before 0.1.5 do not tell them.
     pub unlisted: BTreeMap<NodeId, Vec<String>>,
+    /// The members in the newest list that it knows, with or without a vote. Versions before 0.1.5
+    /// do not tell them.
+    pub listed: BTreeSet<NodeId>,
 }
 
 impl PeerData {

@@ -235,7 +235,11 @@ impl MemberHandle {
         data.has_damage =
             self.shared.store.views.damage().is_some() || !self.shared.damage.report().damage.is_none();
         data.voters.clone_from(&self.shared.members.state().configuration.voters);
+        data.listed = self.shared.members.with_peers(|peers| peers.members()).into_keys().collect();
+        // A note stays until the next linearizable read, also if the applied list has caught up.
+        let applied = self.shared.members.state().all(&self.config);
         data.unlisted = self.shared.unlisted.peers();
+        data.unlisted.retain(|id, _| applied.iter().all(|member| member.id != id.0));
         data
     }
 
