@@ -18,7 +18,8 @@
 //!
 //! A change at the only holder of a shard gives up its lost keys, or is refused if it depends on
 //! them. The oracle cannot know which keys these were, so the run ends there. The judge of the last
-//! copy tests that case in every world.
+//! copy tests that case in every world. If only a value is lost, the run goes on, and the event of
+//! its change may lack the previous value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -62,7 +63,7 @@ pub struct BitRot {
     is_shared: bool,
     has_hiccups: bool,
     /// Whether the present hiccup hits values.
-    pub hides_values: bool,
+    hides_values: bool,
     /// When the present hiccup ends.
     hiccup_ends: Option<Duration>,
     /// One tick in this many brings damage, and one in this many a scrub.
@@ -208,12 +209,20 @@ impl BitRot {
                 let may_have_refused = report.refused > 0 && has_unreadable_keys(replica, span);
                 may_have_refused || report.last_given_up.as_ref().is_some_and(|it| it.overlaps(span))
             };
-            let mut shards = replica.shard_map().iter().filter(|(span, _)| is_concerned(span));
-            shards.any(|(span, shard)| {
-                let mut others = members.iter().filter(|other| *other != node);
-                others.all(|other| !shard.replicas.contains(other) && !holds(view, *other, &span))
-            })
+            last_copies(*node, replica, view, members).any(|span| is_concerned(&span))
         })
+    }
+
+    /// Whether some value may be unreadable at every member now: in a hiccup, or because a member
+    /// with damage has the last copy of a shard.
+    pub fn may_hide_values(&self, view: &dyn Nodes, members: &[NodeId]) -> bool {
+        let has_damaged_last_copy = |node: &NodeId| {
+            let Some(replica) = view.replica(*node).filter(|it| it.is_divided() && it.is_damaged()) else {
+                return false;
+            };
+            last_copies(*node, replica, view, members).any(|span| has_unreadable_keys(replica, &span))
+        };
+        self.hides_values || self.damaged.iter().any(has_damaged_last_copy)
     }
 
     /// Whether a reply only says that damage was met. Its client learns nothing from it.
@@ -264,6 +273,20 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     }
     let mut divided = replicas().filter(|replica| replica.is_divided() && needs_copy(replica.damage()));
     divided.any(|replica| is_only_holder(replica, view, members))
+}
+
+/// The shards in the map of the member `node` that no other member has, running or down.
+fn last_copies(
+    node: NodeId,
+    replica: &Replica<MemoryKv>,
+    view: &dyn Nodes,
+    members: &[NodeId],
+) -> impl Iterator<Item = Span> {
+    replica.shard_map().iter().filter_map(move |(span, shard)| {
+        let mut others = members.iter().filter(|other| **other != node);
+        let is_last = others.all(|other| !shard.replicas.contains(other) && !holds(view, *other, &span));
+        is_last.then_some(span)
+    })
 }
 
 /// Whether a replica holds these keys, and meets damage among them.
