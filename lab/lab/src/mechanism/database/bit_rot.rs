@@ -213,16 +213,21 @@ impl BitRot {
         })
     }
 
-    /// Whether some value may be unreadable at every member now: in a hiccup, or because a member
-    /// with damage has the last copy of a shard.
-    pub fn may_hide_values(&self, view: &dyn Nodes, members: &[NodeId]) -> bool {
-        let has_damaged_last_copy = |node: &NodeId| {
-            let Some(replica) = view.replica(*node).filter(|it| it.is_divided() && it.is_damaged()) else {
-                return false;
-            };
-            last_copies(*node, replica, view, members).any(|span| has_unreadable_keys(replica, &span))
-        };
-        self.hides_values || self.damaged.iter().any(has_damaged_last_copy)
+    /// The keys whose values may be unreadable at every member now: all keys in a hiccup, and else
+    /// the shards whose last copy is at a damaged member. It reads no value, since that would find
+    /// damage for the member.
+    pub fn unreadable_spans(&self, view: &dyn Nodes, members: &[NodeId]) -> Vec<Span> {
+        if self.hides_values {
+            return vec![KeyRange::all().span()];
+        }
+        let mut spans = Vec::new();
+        for node in &self.damaged {
+            if let Some(replica) = view.replica(*node).filter(|it| it.is_divided() && it.is_damaged()) {
+                let last = last_copies(*node, replica, view, members);
+                spans.extend(last.filter(|span| replica.held_keys().covers(span)));
+            }
+        }
+        spans
     }
 
     /// Whether a reply only says that damage was met. Its client learns nothing from it.

@@ -15,7 +15,8 @@ use synod_database::node::{Command, Node};
 use synod_database::watch::{WatchControl, WatchCreate, WatchEnd, WatchId, WatchOutput};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Stream, Violation};
-use synod_storage::mvcc::{Event, EventKind, KeyRange, Revision};
+use synod_storage::kv;
+use synod_storage::mvcc::{Event, EventKind, KeyRange, KeyValue, Revision};
 
 use super::model;
 use super::oracle::Oracle;
@@ -47,9 +48,30 @@ pub struct Watchers {
     pub reopened: u64,
     /// The number of events that the oracle had already forgotten.
     pub unjudged: u64,
-    /// Values up to this revision may have been unreadable at all members at once. A change of such
-    /// a value has an event without it.
-    pub unreadable_through: Revision,
+    pub unreadable: Unreadable,
+}
+
+/// The values that may have been unreadable at all members at once. A change of such a value has an
+/// event without it.
+#[derive(Default)]
+pub struct Unreadable(Vec<UnreadableKeys>);
+
+struct UnreadableKeys {
+    span: kv::Span,
+    /// Values that were written later are readable.
+    through: Revision,
+}
+
+impl Unreadable {
+    /// Notes that the values of these keys may be unreadable at the present `revision`.
+    pub fn note(&mut self, span: kv::Span, revision: Revision) {
+        self.0.retain(|keys| keys.span != span);
+        self.0.push(UnreadableKeys { span, through: revision });
+    }
+
+    fn contains(&self, value: &KeyValue) -> bool {
+        self.0.iter().any(|keys| keys.span.contains(&value.key) && value.mod_revision <= keys.through)
+    }
 }
 
 /// One client's connection.
@@ -95,7 +117,7 @@ impl Watchers {
             by_id: BTreeMap::new(),
             next_id: STREAM_ID_FIRST,
             keys,
-            unreadable_through: 0,
+            unreadable: Unreadable::default(),
             outputs: 0,
             compacted: 0,
             reopened: 0,
@@ -194,7 +216,7 @@ impl Watchers {
                 stream.untaken += 1;
                 let old = events.iter().filter(|event| event.kv.mod_revision <= oracle.horizon().revision);
                 self.unjudged += old.count() as u64;
-                stream.events(*id, events, oracle, self.unreadable_through)
+                stream.events(*id, events, oracle, &self.unreadable)
             }
             WatchOutput::Canceled { id, reason, .. } => {
                 self.compacted += u64::from(matches!(reason, WatchEnd::Compacted(_)));
@@ -284,14 +306,14 @@ impl Connection {
         id: WatchId,
         events: &[Event],
         oracle: &Oracle,
-        unreadable_through: Revision,
+        unreadable: &Unreadable,
     ) -> Result<(), String> {
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
         if !watch.created {
             return Err(format!("watch {id} received events before its creation was confirmed"));
         }
         for event in events {
-            watch.event(id, event, oracle, unreadable_through)?;
+            watch.event(id, event, oracle, unreadable)?;
         }
         let last = watch.next;
         match watch.due(oracle) {
@@ -378,7 +400,7 @@ impl Watch {
         id: WatchId,
         event: &Event,
         oracle: &Oracle,
-        unreadable_through: Revision,
+        unreadable: &Unreadable,
     ) -> Result<(), String> {
         if let Some(start) = self.start.filter(|start| event.kv.mod_revision < *start) {
             return Err(format!("watch {id} from revision {start} received {}", model::change(event)));
@@ -398,7 +420,7 @@ impl Watch {
             let how = if event.kv.mod_revision >= self.next { "" } else { " again, or out of order" };
             return Err(format!("{title} received {shown}{how}; {} was due", model::change(due)));
         }
-        let was_unreadable = due.prev_kv.as_ref().is_some_and(|it| it.mod_revision <= unreadable_through);
+        let was_unreadable = due.prev_kv.as_ref().is_some_and(|value| unreadable.contains(value));
         let may_be_gone = was_unreadable || oracle.compacted() >= event.kv.mod_revision;
         if self.prev_kv && event.prev_kv != due.prev_kv && !(event.prev_kv.is_none() && may_be_gone) {
             return Err(format!(

@@ -236,8 +236,10 @@ impl DatabaseSubject {
         if self.has_lost_keys {
             return Ok(None);
         }
-        if self.rot.as_ref().is_some_and(|rot| rot.may_hide_values(view, &self.operator.members)) {
-            self.watchers.unreadable_through = self.oracle.revision();
+        if let Some(rot) = &self.rot {
+            for span in rot.unreadable_spans(view, &self.operator.members) {
+                self.watchers.unreadable.note(span, self.oracle.revision());
+            }
         }
         let is_tick_due = std::mem::take(&mut self.is_tick_due);
         if is_tick_due {
