@@ -116,9 +116,8 @@ fn add_member(machine: &Machine, founders: usize) -> Member {
     d
 }
 
-// Guarantee (recovery): If all founders have formed a cluster again on empty disks, the advice and
-// a forced start find the member that was added later and has the data, also at a founder that it
-// no longer lists.
+// Guarantee (recovery): If all founders run on empty disks, the advice and a forced start find an
+// added member that has the data, even at a founder that the cluster has removed.
 #[test]
 fn a_member_that_the_list_lacks_is_advised_and_asked() {
     let machine = Machine::new();
