@@ -26,7 +26,7 @@ use synod_machine::{
 use synod_raft::{Index, Raft};
 
 use self::effects::{Fx, LogUsage, Timers};
-use self::group::Group;
+use self::group::{Group, LastBoot};
 use crate::detector::{Link, Notice};
 use crate::level::PeerLevels;
 use crate::{Level, VoteConfig};
@@ -263,7 +263,7 @@ impl Node {
             Input::Durable(ticket) => self.durable(cx, ticket, effects),
             Input::Done(done) => {
                 group.done(cx, done, &mut fx);
-                self.finish_recovery(cx, effects);
+                self.advance_recovery(cx, effects);
             }
             Input::Link { peer, up } => self.link(cx, peer, up, effects),
         }
@@ -321,18 +321,38 @@ impl Node {
         group.link(cx, peer, up, &mut fx);
     }
 
-    /// Ends a recovery, once the replica has reported the last boot that this member had before it
-    /// lost its data. The node goes on with a much higher boot number.
-    fn finish_recovery(&mut self, cx: &Context<'_>, fx: &mut Effects<'_, Node>) {
-        let Some(last) = self.group.recovery.last_boot() else { return };
-        self.boot = self.boot.max(last) + FORGOTTEN_BOOTS_MAX;
+    /// Chooses the boot numbers of a recovery (`group/recovery.rs`), when the replica has reported
+    /// the last one in its session table.
+    fn advance_recovery(&mut self, cx: &Context<'_>, fx: &mut Effects<'_, Node>) {
+        match self.group.recovery.last_boot() {
+            None => {}
+            Some(LastBoot::BeforeClaim(last)) => {
+                // The claim depends on the table alone. So the claim of an earlier life, which may
+                // still be on its way, is never higher than this one.
+                let claimed = last + FORGOTTEN_BOOTS_MAX;
+                self.raise_boot(self.boot.max(claimed), fx);
+                fx.hold(self.boot_ticket, |fx| {
+                    let (group, mut fx) = self.split(fx);
+                    group.claim_boot(cx, claimed, &mut fx);
+                });
+            }
+            Some(LastBoot::AfterClaim(last)) => {
+                let boot = self.boot.max(last) + FORGOTTEN_BOOTS_MAX;
+                self.raise_boot(boot, fx);
+                fx.hold(self.boot_ticket, |fx| {
+                    let (group, mut fx) = self.split(fx);
+                    group.finish_recovery(cx, boot, &mut fx);
+                });
+            }
+        }
+    }
+
+    /// Writes a new boot number. The outputs of later steps wait until it is durable.
+    fn raise_boot(&mut self, boot: u64, fx: &mut Effects<'_, Node>) {
+        assert!(boot >= self.boot, "expected a boot number of at least {}, found {boot}", self.boot);
+        self.boot = boot;
         self.write_boot(fx);
         self.boot_durable = false;
-        let boot = self.boot;
-        fx.hold(self.boot_ticket, |fx| {
-            let (group, mut fx) = self.split(fx);
-            group.finish_recovery(cx, boot, &mut fx);
-        });
     }
 
     /// Truncates the log to the writes that Raft still needs.

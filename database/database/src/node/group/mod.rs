@@ -47,6 +47,7 @@ use self::log_repair::LogRepair;
 use self::members::Members;
 use self::pending_reads::{LeaseRequest, PendingRead};
 use self::proposals::Proposals;
+pub(super) use self::recovery::LastBoot;
 use self::recovery::Recovery;
 use self::reservations::Reservations;
 use self::shards::Shards;
@@ -111,6 +112,12 @@ impl Group {
         self.step_raft(cx, Input::Start { saved }, fx);
         self.consensus.skip_to(self.consensus.raft.commit());
         self.log_repair.arm(fx);
+    }
+
+    /// Begins the last step of a recovery, which brings this boot number into the session table.
+    pub fn claim_boot(&mut self, cx: &Context<'_>, boot: u64, fx: &mut Fx<'_, '_>) {
+        self.recovery.claim(boot, &mut self.consensus, fx);
+        self.run_raft(cx, fx);
     }
 
     /// Ends the recovery, and continues with this boot number.
@@ -524,6 +531,7 @@ impl Group {
         self.leases.ask_leader_again(cx, &mut self.consensus, fx);
         self.members.configure(cx, &mut self.consensus, fx);
         self.members.repeat_inquiries(&mut self.consensus, fx);
+        self.recovery.send_claim(&mut self.consensus, fx);
     }
 
     fn expire_requests(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {

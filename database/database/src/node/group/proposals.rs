@@ -33,7 +33,7 @@ use crate::session::INTERNAL;
 /// No node starts more often, so a forwarded change with a higher boot number is invalid.
 const BOOTS_MAX: u64 = 1 << 32;
 /// The ids of commands stay below this, so a higher sequence number is invalid too.
-const SEQUENCES_MAX: u64 = 1 << 62;
+pub(super) const SEQUENCES_MAX: u64 = 1 << 62;
 
 /// The changes of this node's clients, and those that peers have forwarded to it.
 #[derive(Default)]

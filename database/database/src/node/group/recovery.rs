@@ -3,16 +3,26 @@
 //! Such a member has also forgotten its boot numbers, which name its changes, its requests about
 //! leases and its calls to other replicas. So it has the boot number 0 and sends none of these. To
 //! its clients it has no leader. Raft's recovery ends with a barrier, an empty entry that the
-//! leader appends for it. When the replica has applied that, the session table has the member's
-//! last boot, and the node continues with a later one.
+//! leader appends for it. When the replica has applied that, the session table has the last boot
+//! from which a change of this member was applied.
+//!
+//! The member then sends a *claim*: a change without any effect, whose boot number is far above
+//! that one. Only when the session table has reached that number does the node go on, with a still
+//! higher one. If it loses its data again, the next barrier follows the claim, so the next life gets
+//! a higher number than this one, even if none of this life's own changes has been applied yet.
 
-use synod_raft::{Contradiction, Raft};
+use bytes::Bytes;
+use synod_raft::{self as raft, Contradiction, Index, Raft};
+use synod_storage::mvcc::{Operation, TxnRequest};
 
-use super::consensus::Consensus;
+use super::consensus::{Consensus, RaftRequest};
+use super::proposals::SEQUENCES_MAX;
+use crate::Level;
+use crate::change::{Change, Envelope};
 use crate::level::exit_with;
 use crate::lives::REPLACE;
 use crate::node::effects::Fx;
-use crate::node::{Job, NodeConfig};
+use crate::node::{Job, Message, NodeConfig};
 
 pub(in crate::node) struct Recovery {
     stage: Stage,
@@ -27,8 +37,21 @@ enum Stage {
     CatchingUp,
     /// The replica has been asked for the last boot.
     Asked,
-    /// The replica has answered with this boot number.
-    Answered(u64),
+    /// The replica has answered, and the node has to choose a boot number.
+    Answered(LastBoot),
+    /// The claim is sent until the session table has reached its boot number.
+    Claiming {
+        boot: u64,
+        /// The applied index at which the replica was last asked for the last boot.
+        asked_at: Index,
+    },
+}
+
+/// The boot number that the session table has for this member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::node) enum LastBoot {
+    BeforeClaim(u64),
+    AfterClaim(u64),
 }
 
 impl Recovery {
@@ -80,27 +103,75 @@ impl Recovery {
         }
     }
 
-    /// Asks the replica for the last boot, once it has applied the barrier.
+    /// Asks the replica for the last boot: once it has applied the barrier, and again whenever it may
+    /// have applied the claim. A snapshot can bring the claim, so the log need not show it.
     pub fn advance(&mut self, consensus: &Consensus, fx: &mut Fx<'_, '_>) {
-        if self.stage == Stage::CatchingUp
-            && consensus.raft.recovered_at().is_some_and(|barrier| barrier <= consensus.applied())
-        {
-            self.stage = Stage::Asked;
-            fx.work(Job::LastBoot);
+        let applied = consensus.applied();
+        match &mut self.stage {
+            Stage::CatchingUp if consensus.raft.recovered_at().is_some_and(|barrier| barrier <= applied) => {
+                self.stage = Stage::Asked;
+                fx.work(Job::LastBoot);
+            }
+            Stage::Claiming { asked_at, .. } if *asked_at < applied => {
+                *asked_at = applied;
+                fx.work(Job::LastBoot);
+            }
+            _ => {}
         }
     }
 
-    pub fn take_last_boot(&mut self, boot: u64) {
-        self.stage = Stage::Answered(boot);
+    /// Takes the replica's answer. Those that come after the one that shows the claim are ignored.
+    pub fn take_last_boot(&mut self, last: u64) {
+        match self.stage {
+            Stage::Asked => self.stage = Stage::Answered(LastBoot::BeforeClaim(last)),
+            Stage::Claiming { boot, .. } if last >= boot => {
+                self.stage = Stage::Answered(LastBoot::AfterClaim(last));
+            }
+            _ => {}
+        }
     }
 
-    /// The last boot of this member that has changed something, once the replica has told it. The
-    /// node then ends the recovery. `None` in all other stages.
-    pub fn last_boot(&self) -> Option<u64> {
-        if let Stage::Answered(boot) = self.stage { Some(boot) } else { None }
+    /// The replica's answer, if the node has to act on it now.
+    pub fn last_boot(&self) -> Option<LastBoot> {
+        if let Stage::Answered(last) = self.stage { Some(last) } else { None }
+    }
+
+    /// Begins to send the claim of this boot number.
+    pub fn claim(&mut self, boot: u64, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        self.stage = Stage::Claiming { boot, asked_at: Index(0) };
+        self.send_claim(consensus, fx);
+    }
+
+    /// Sends the claim to the leader, if there is a claim and a leader. The timer repeats that.
+    pub fn send_claim(&self, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        let Stage::Claiming { boot, .. } = self.stage else { return };
+        fx.arm_resend_timer();
+        let Some(leader) = consensus.raft.leader() else { return };
+
+        let claim = encode_claim(consensus, boot);
+        if leader == consensus.me {
+            consensus.request(RaftRequest::Untracked, raft::Command::ProposeInTerm(consensus.term, claim));
+        } else {
+            fx.send(leader, Message::Forward(vec![claim]));
+        }
     }
 
     pub fn finish(&mut self) {
         self.stage = Stage::None;
     }
+}
+
+/// The envelope of a claim. Its change must not raise the format level of the log: a leader drops
+/// such a change while any member is down. An empty transaction has the first level, but would take
+/// a revision in a divided keyspace.
+fn encode_claim(consensus: &Consensus, boot: u64) -> Bytes {
+    let change = if consensus.level() >= Level::LEASE_CHECKPOINTS {
+        Change::LeaseCheckpoint(Vec::new())
+    } else {
+        Change::Store(Operation::Txn(TxnRequest::default()))
+    };
+    // No client's request has this sequence number.
+    let name = (consensus.me, boot, SEQUENCES_MAX);
+    let floor = 0;
+    Envelope::new(name, floor, change).encode()
 }

@@ -1,5 +1,7 @@
 //! Members that have lost data are noticed, and a store is brought up to its log.
 
+use synod_sim::manual::InFlight;
+
 use super::*;
 
 /// Checks that a node stops soon, with this in its message.
@@ -80,6 +82,90 @@ fn a_recovering_member_catches_up_and_continues_after_its_forgotten_boots() {
         assert_eq!(world.replica(wiped).revision(), puts + 2);
         assert!(world.replica(other).sessions().boot(wiped) > 4);
     }
+}
+
+/// Starts a member on an empty disk, and waits until it has recovered.
+fn recover(world: &mut World, node: NodeId) {
+    world.wipe(node);
+    world.start_with(node, |config| config.recovers = true);
+    world.run(2_000);
+    assert!(world.group(node).recovered_at().is_some());
+}
+
+/// Removes the changes that are on their way to a leader from the network, and returns them.
+fn intercept_changes(world: &mut World) -> Vec<InFlight<Message>> {
+    world.cluster.network.extract_if(.., |sent| matches!(sent.message, Message::Forward(_))).collect()
+}
+
+// Guarantee (recovery): A change that a member sent between two losses of its data has no effect
+// after the second recovery, and no client gets its result.
+#[test]
+fn a_late_change_from_between_two_recoveries_is_ignored() {
+    let mut world = published(5);
+    let (leader, [wiped, _]) = world.roles();
+    recover(&mut world, wiped);
+    world.cluster.command(wiped, Command::Propose(Change::Store(put("late", 0))));
+    let late = intercept_changes(&mut world);
+    assert_eq!(late.len(), 1);
+
+    recover(&mut world, wiped);
+    world.put(wiped, "of the new life".to_owned());
+    for sent in late {
+        assert!(world.cluster.receive(sent));
+    }
+    world.run(2_000);
+    assert_eq!(world.acknowledged.len(), 1);
+    assert_eq!(world.replica(leader).revision(), 2);
+}
+
+#[test]
+fn a_claim_is_repeated_until_it_arrives_and_a_late_one_does_no_harm() {
+    // The claim has another form in a log that has lease checkpoints.
+    for has_checkpoints in [false, true] {
+        let mut world = published(6);
+        let (leader, [wiped, _]) = world.roles();
+        if has_checkpoints {
+            let checkpoint = Command::Propose(Change::LeaseCheckpoint(Vec::new()));
+            assert_eq!(world.ask(leader, checkpoint), Some(Reply::Completed));
+        }
+        let level = world.replica(leader).cluster().level;
+
+        world.wipe(wiped);
+        world.start_with(wiped, |config| config.recovers = true);
+        let mut late = Vec::new();
+        for _step in 0..5_000 {
+            assert!(world.cluster.advance());
+            late.extend(intercept_changes(&mut world));
+        }
+        assert!(late.len() > 1 && world.group(wiped).is_recovering());
+
+        recover(&mut world, wiped);
+        for sent in late {
+            assert!(world.cluster.receive(sent));
+        }
+        world.put(wiped, "of the new life".to_owned());
+        assert_eq!(world.replica(wiped).revision(), 2);
+        assert_eq!(world.replica(leader).cluster().level, level);
+    }
+}
+
+#[test]
+fn a_member_that_becomes_the_leader_before_its_claim_is_applied_proposes_it_itself() {
+    let mut world = published(7);
+    let (leader, [wiped, _]) = world.roles();
+    world.wipe(wiped);
+    world.start_with(wiped, |config| config.recovers = true);
+    while intercept_changes(&mut world).is_empty() {
+        assert!(world.cluster.advance());
+    }
+
+    world.cluster.command(leader, Command::Transfer(wiped));
+    for _step in 0..5_000 {
+        assert!(world.cluster.advance());
+        intercept_changes(&mut world);
+    }
+    assert_eq!(world.leader(), wiped);
+    assert!(world.group(wiped).recovered_at().is_some());
 }
 
 // Guarantee (recovery): A recovering member completes no majority: not for an election, a commit or
