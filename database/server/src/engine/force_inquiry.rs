@@ -285,3 +285,32 @@ fn describe_end(data: &PeerData) -> String {
 fn lock(data: &Mutex<PeerData>) -> MutexGuard<'_, PeerData> {
     data.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use super::*;
+
+    const PEER: NodeId = NodeId(2);
+
+    #[test]
+    fn a_refused_member_goes_on_answering_only_if_a_rival_may_need_its_answer() {
+        let mut survey = Survey {
+            own: PeerData::default(),
+            peers: BTreeMap::from([(PEER, PeerData::default())]),
+            incomparable: BTreeSet::new(),
+            members: BTreeMap::new(),
+        };
+        let mutual = [Objection::UnnoticedLoss(PEER), Objection::OtherHistory(PEER)];
+        assert!(!mutual.iter().any(|objection| is_evidence_for_rivals(*objection, &survey)));
+
+        survey.peers.get_mut(&PEER).unwrap().is_forcing = true;
+        assert!(mutual.iter().all(|objection| is_evidence_for_rivals(*objection, &survey)));
+        assert!(!is_evidence_for_rivals(Objection::Newer(PEER), &survey), "that rival may go ahead");
+
+        survey.peers.clear();
+        survey.own.is_diverged = true;
+        assert!(is_evidence_for_rivals(Objection::Empty, &survey), "a rival may start a moment later");
+    }
+}

@@ -37,18 +37,45 @@ struct Answer {
     author: NodeId,
     data: PeerData,
     /// The author's list; `None` if the author does not run yet.
-    list: Option<Membership>,
+    list: Option<List>,
+}
+
+/// What a survey needs of a member list.
+struct List {
+    /// The log entry that has set these members. A higher one means a newer list.
+    index: u64,
+    members: Vec<PeerMember>,
+}
+
+impl List {
+    fn of(list: &Membership) -> List {
+        let mut members = Vec::new();
+        for member in &list.members {
+            members.push(PeerMember::at(member.id, member.name.clone(), member.peer_urls.clone()));
+        }
+        List { index: list.index, members }
+    }
 }
 
 impl Survey {
     /// Asks the members of this member's `list`, and those that `own` or an answer names. Each round
     /// of newly named members takes at most a second.
     pub async fn take(config: &MemberConfig, tls: &TlsOptions, list: &Membership, own: PeerData) -> Survey {
-        let me = NodeId(config.member_id);
+        let ask = |expected, url| ask(config, tls, expected, url);
+        Survey::take_with(NodeId(config.member_id), List::of(list), own, ask).await
+    }
+
+    /// Takes the survey of the member `me`. `ask` gets the member that is expected, and its URL.
+    async fn take_with<F: Future<Output = Option<Answer>>>(
+        me: NodeId,
+        list: List,
+        own: PeerData,
+        ask: impl Fn(Option<NodeId>, String) -> F,
+    ) -> Survey {
         let mut members = BTreeMap::new();
         let mut answers = BTreeMap::new();
         let mut asked = BTreeSet::new();
-        let mut named = Vec::from_iter(listed_members(list).chain(unlisted_peers(&own)));
+        let mut named = Vec::from_iter(list.members.into_iter().chain(unlisted_peers(&own)));
         // A member that only older lists have was probably removed, so its silence means nothing.
         // It is asked anyway, because an older list may also be that of another history.
         let mut expected = BTreeSet::from_iter(named.iter().map(|member| NodeId(member.id)));
@@ -59,17 +86,17 @@ impl Survey {
                 let id = NodeId(member.id);
                 for url in &member.urls {
                     if !answers.contains_key(&id) && asked.len() < URLS_MAX && asked.insert(url.clone()) {
-                        questions.push(ask(config, tls, expected.get(&id).copied(), url.clone()));
+                        questions.push(ask(expected.get(&id).copied(), url.clone()));
                     }
                 }
                 add_member(&mut members, member);
             }
             for answer in join_all(questions).await.into_iter().flatten() {
-                if let Some(theirs) = &answer.list {
-                    named.extend(listed_members(theirs));
+                if let Some(theirs) = answer.list {
                     if theirs.index >= list.index {
                         expected.extend(theirs.members.iter().map(|member| NodeId(member.id)));
                     }
+                    named.extend(theirs.members);
                 }
                 named.extend(unlisted_peers(&answer.data));
                 expected.extend(answer.data.unlisted.keys());
@@ -128,10 +155,6 @@ fn unlisted_peers(data: &PeerData) -> impl Iterator<Item = PeerMember> {
     data.unlisted.iter().map(|(id, urls)| PeerMember::at(id.0, String::new(), urls.clone()))
 }
 
-fn listed_members(list: &Membership) -> impl Iterator<Item = PeerMember> {
-    list.members.iter().map(|member| PeerMember::at(member.id, member.name.clone(), member.peer_urls.clone()))
-}
-
 /// Asks at a URL, where the member `expected` should be. `None` unless a member of this cluster
 /// answers.
 async fn ask(
@@ -147,5 +170,56 @@ async fn ask(
         Some(id) if data.is_waiting => id,
         _ => Membership::author(&text, config.cluster_id)?,
     };
-    Some(Answer { author, data, list: Membership::parse(&text) })
+    Some(Answer { author, data, list: Membership::parse(&text).as_ref().map(List::of) })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    const ME: u64 = 1;
+    const PEER: u64 = 2;
+    /// Only the list of `PEER` has this member.
+    const FURTHER: u64 = 3;
+    const OWN_LIST_INDEX: u64 = 10;
+
+    fn url(id: u64) -> String {
+        format!("http://n{id}:2380")
+    }
+
+    fn list(index: u64, ids: &[u64]) -> List {
+        let members = ids.iter().map(|id| PeerMember::at(*id, format!("n{id}"), vec![url(*id)]));
+        List { index, members: members.collect() }
+    }
+
+    /// A survey in which the members that are `running` answer with a list of this index.
+    async fn survey(index: u64, running: &[u64]) -> Survey {
+        let ask = |_expected, asked: String| {
+            let author = running.iter().copied().find(|id| url(*id) == asked);
+            ready(author.map(|id| Answer {
+                author: NodeId(id),
+                data: PeerData::default(),
+                list: Some(list(index, &[ME, PEER, FURTHER])),
+            }))
+        };
+        Survey::take_with(NodeId(ME), list(OWN_LIST_INDEX, &[ME, PEER]), PeerData::default(), ask).await
+    }
+
+    #[tokio::test]
+    async fn a_member_of_a_newer_list_is_missed_if_it_is_silent() {
+        let survey = survey(OWN_LIST_INDEX + 1, &[PEER]).await;
+        assert_eq!(survey.silent(), [NodeId(FURTHER)]);
+        assert_eq!(survey.name_of(NodeId(FURTHER)), "n3");
+    }
+
+    #[tokio::test]
+    async fn a_member_that_only_an_older_list_has_counts_only_if_it_answers() {
+        let without = survey(OWN_LIST_INDEX - 1, &[PEER]).await;
+        assert_eq!(Vec::from_iter(without.members.into_keys()), [NodeId(PEER)]);
+
+        let with = survey(OWN_LIST_INDEX - 1, &[PEER, FURTHER]).await;
+        assert_eq!(Vec::from_iter(with.peers.into_keys()), [PEER, FURTHER].map(NodeId));
+    }
 }

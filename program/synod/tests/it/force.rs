@@ -143,6 +143,9 @@ fn a_member_that_the_list_lacks_is_advised_and_asked() {
     assert!(
         status.contains(&format!("lacks d, whose peer URL is http://127.0.0.1:{}", machine.port("PEER3")))
     );
+    // The client recognizes that sentence, and so knows that the advice has not overlooked `d`.
+    let with_added = machine.run(&format!("{STATUS},127.0.0.1:$CLIENT3")).1;
+    assert!(with_added.contains("restart d once") && !with_added.contains("leaves out"), "{with_added}");
     c.stop();
     assert_refused(start(&machine, 2, FORCE), "d has the cluster's data");
 
@@ -163,6 +166,29 @@ fn a_member_that_the_list_lacks_is_advised_and_asked() {
     let mut d = start_added(&machine, FORCE);
     d.wait_for_words("The writes that a, b, c accepted after a loss of data are given up");
     assert_eq!(machine.ask(&url("CLIENT3"), "get old --print-value-only"), "yes\n");
+}
+
+#[test]
+fn an_unlisted_peer_is_noted_until_the_member_list_has_it() {
+    let machine = Machine::new();
+    let founders = found(&machine);
+    let d = add_member(&machine, 3);
+    drop((founders, d));
+    let wait_until_noted = |is_expected: bool| {
+        wait_for(|| {
+            let text = std::fs::read_to_string(machine.path("c.etcd/member/unlisted")).unwrap_or_default();
+            let is_noted = text.contains(&format!(":{}", machine.port("PEER3")));
+            if is_noted == is_expected { Ok(()) } else { Err(text) }
+        })
+    };
+
+    machine.ok("rm -r c.etcd");
+    let _c = start(&machine, 2, "");
+    let _d = start_added(&machine, "");
+    wait_until_noted(true);
+    let _others = [0, 1].map(|rank| start(&machine, rank, ""));
+    wait_until_noted(false);
+    assert_eq!(ask(&machine, 2, "get old --print-value-only"), "yes\n");
 }
 
 // Guarantee (recovery): A member that lists only itself is not forced beside a member that has told

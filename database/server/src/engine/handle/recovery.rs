@@ -80,10 +80,12 @@ impl MemberHandle {
     pub(crate) fn forget_standings(&self, silent: &[NodeId], began: Instant) {
         let Some(transport) = self.transport.upgrade() else { return };
         let links = transport.counts().peers;
-        self.shared.recovery.standings().retain(|peer, heard| {
+        for peer in silent {
             let has_link = links.get(&peer.0).is_some_and(|link| link.up);
-            !silent.contains(peer) || has_link || heard.at >= began
-        });
+            if !has_link {
+                self.shared.recovery.forget_unless_heard_since(*peer, began);
+            }
+        }
     }
 
     /// `None` while this member knows a leader, or waits for its first survey.

@@ -80,6 +80,11 @@ impl Recovery {
         self.standings().insert(peer, Heard { standing, at: Instant::now() });
     }
 
+    /// Forgets a peer's standing, unless it was recorded at `time` or later.
+    pub fn forget_unless_heard_since(&self, peer: NodeId, time: Instant) {
+        self.standings().retain(|id, heard| *id != peer || heard.at >= time);
+    }
+
     pub fn standings(&self) -> MutexGuard<'_, BTreeMap<NodeId, Heard>> {
         self.standings.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -167,5 +172,27 @@ fn fail_and_prepare(shared: &Shared, reason: String, prepare: impl FnOnce() -> R
     match prepare() {
         Ok(()) => *must_restart = true,
         Err(error) => tracing::error!(%error, "cannot save the member's condition for the next start"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_silent_peer_is_forgotten_unless_it_has_greeted_during_the_survey() {
+        let [silent, other] = [NodeId(2), NodeId(3)];
+        let recovery = Recovery::default();
+        let before_greetings = Instant::now();
+        recovery.hear(silent, None);
+        recovery.hear(other, None);
+        let after_greetings = Instant::now() + Duration::from_secs(1);
+
+        recovery.forget_unless_heard_since(silent, before_greetings);
+        assert_eq!(recovery.standings().len(), 2);
+        recovery.forget_unless_heard_since(silent, after_greetings);
+        assert_eq!(Vec::from_iter(recovery.standings().keys().copied()), [other]);
     }
 }
