@@ -26,7 +26,7 @@ use synod_machine::{
 use synod_raft::{Index, Raft};
 
 use self::effects::{Fx, LogUsage, Timers};
-use self::group::{Group, LastBoot};
+use self::group::Group;
 use crate::detector::{Link, Notice};
 use crate::level::PeerLevels;
 use crate::{Level, VoteConfig};
@@ -40,8 +40,8 @@ pub use self::wire::WIRE_VERSION;
 pub use crate::repair::message::RepairMessage;
 pub use crate::shard_map::messages::ShardMessages;
 
-/// A member that has lost data skips this many boot numbers. Its last boots may have proposed
-/// changes that are still on their way to the log.
+/// A member that has lost data skips this many boot numbers for its claim, and as many again for
+/// its own number. Its last boots may have proposed changes that are still on their way to the log.
 const FORGOTTEN_BOOTS_MAX: u64 = 1_000;
 
 /// One database node.
@@ -263,7 +263,7 @@ impl Node {
             Input::Durable(ticket) => self.durable(cx, ticket, effects),
             Input::Done(done) => {
                 group.done(cx, done, &mut fx);
-                self.advance_recovery(cx, effects);
+                self.claim_boot(cx, effects);
             }
             Input::Link { peer, up } => self.link(cx, peer, up, effects),
         }
@@ -321,38 +321,21 @@ impl Node {
         group.link(cx, peer, up, &mut fx);
     }
 
-    /// Chooses the boot numbers of a recovery (`group/recovery.rs`), when the replica has reported
-    /// the last one in its session table.
-    fn advance_recovery(&mut self, cx: &Context<'_>, fx: &mut Effects<'_, Node>) {
-        match self.group.recovery.last_boot() {
-            None => {}
-            Some(LastBoot::BeforeClaim(last)) => {
-                // The claim depends on the table alone. So the claim of an earlier life, which may
-                // still be on its way, is never higher than this one.
-                let claimed = last + FORGOTTEN_BOOTS_MAX;
-                self.raise_boot(self.boot.max(claimed), fx);
-                fx.hold(self.boot_ticket, |fx| {
-                    let (group, mut fx) = self.split(fx);
-                    group.claim_boot(cx, claimed, &mut fx);
-                });
-            }
-            Some(LastBoot::AfterClaim(last)) => {
-                let boot = self.boot.max(last) + FORGOTTEN_BOOTS_MAX;
-                self.raise_boot(boot, fx);
-                fx.hold(self.boot_ticket, |fx| {
-                    let (group, mut fx) = self.split(fx);
-                    group.finish_recovery(cx, boot, &mut fx);
-                });
-            }
-        }
-    }
-
-    /// Writes a new boot number. The outputs of later steps wait until it is durable.
-    fn raise_boot(&mut self, boot: u64, fx: &mut Effects<'_, Node>) {
-        assert!(boot >= self.boot, "expected a boot number of at least {}, found {boot}", self.boot);
-        self.boot = boot;
+    /// Chooses the boot numbers of a recovery (`group/recovery.rs`), once the replica has reported
+    /// the last boot that this member had before it lost its data.
+    fn claim_boot(&mut self, cx: &Context<'_>, fx: &mut Effects<'_, Node>) {
+        let Some(last) = self.group.recovery.last_boot() else { return };
+        // The claim depends on the session table alone. So the claim of an earlier life, which may
+        // still be on its way, is never higher than this one.
+        let claimed = last + FORGOTTEN_BOOTS_MAX;
+        self.boot = self.boot.max(claimed + FORGOTTEN_BOOTS_MAX);
         self.write_boot(fx);
         self.boot_durable = false;
+        let boot = self.boot;
+        fx.hold(self.boot_ticket, |fx| {
+            let (group, mut fx) = self.split(fx);
+            group.claim_boot(cx, claimed, boot, &mut fx);
+        });
     }
 
     /// Truncates the log to the writes that Raft still needs.

@@ -23,7 +23,7 @@ use crate::session::INTERNAL;
 /// Consensus, as this node sees it.
 pub(in crate::node) struct Consensus {
     pub me: NodeId,
-    /// The number of this boot; 0 while the member recovers.
+    /// The number of this boot; 0 until a member that recovers has chosen a new one.
     pub boot: u64,
     pub raft: RaftNode,
     pub role: Role,

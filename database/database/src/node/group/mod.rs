@@ -47,7 +47,6 @@ use self::log_repair::LogRepair;
 use self::members::Members;
 use self::pending_reads::{LeaseRequest, PendingRead};
 use self::proposals::Proposals;
-pub(super) use self::recovery::LastBoot;
 use self::recovery::Recovery;
 use self::reservations::Reservations;
 use self::shards::Shards;
@@ -96,7 +95,7 @@ impl Group {
     /// Starts the group, with the writes that are in the log.
     pub fn start(&mut self, cx: &Context<'_>, boot: u64, saved: Vec<raft::Write>, fx: &mut Fx<'_, '_>) {
         // A member that has lost data has also forgotten its boot numbers (`recovery.rs`). It uses
-        // 0 until `finish_recovery`.
+        // 0 until `claim_boot`.
         let boot = if self.recovery.is_under_way() { 0 } else { boot };
         self.consensus.boot = boot;
         self.leases.started = cx.now;
@@ -114,22 +113,16 @@ impl Group {
         self.log_repair.arm(fx);
     }
 
-    /// Begins the last step of a recovery, which brings this boot number into the session table.
-    pub fn claim_boot(&mut self, cx: &Context<'_>, boot: u64, fx: &mut Fx<'_, '_>) {
-        self.recovery.claim(boot, &mut self.consensus, fx);
-        self.run_raft(cx, fx);
-    }
+    /// Begins the last step of a recovery, which brings the number `claimed` into the session table.
+    /// The group will then serve with the number `boot`.
+    pub fn claim_boot(&mut self, cx: &Context<'_>, claimed: u64, boot: u64, fx: &mut Fx<'_, '_>) {
+        assert!(boot > claimed, "expected a boot number above the claim's {claimed}, found {boot}");
 
-    /// Ends the recovery, and continues with this boot number.
-    pub fn finish_recovery(&mut self, cx: &Context<'_>, boot: u64, fx: &mut Fx<'_, '_>) {
-        let former = self.consensus.boot;
-        assert!(boot > former, "expected a boot number above {former} after a recovery, found {boot}");
-
-        self.recovery.finish();
         self.consensus.boot = boot;
-        // As at the start, this passes the boot number to the replica.
+        // As at the start, this passes the boot number to the replica. It must not wait for the
+        // claim: a damaged leader may need this replica's answers before it takes any change.
         fx.work(Job::Apply { boot, entries: Vec::new() });
-        self.consensus.repeat_role();
+        self.recovery.claim(claimed, &mut self.consensus, fx);
         self.run_raft(cx, fx);
     }
 
@@ -241,7 +234,13 @@ impl Group {
                 shards.backdate(&consensus.raft, &mut done);
                 consensus.inputs.push_back(Input::Done(done));
             }
-            Done::LastBoot(boot) => self.recovery.take_last_boot(boot),
+            Done::LastBoot(boot) => {
+                let has_recovered = self.recovery.take_last_boot(boot);
+                if has_recovered {
+                    // Clients are told of the leader now.
+                    consensus.repeat_role();
+                }
+            }
             Done::ShardStatus(status) => {
                 self.members.votes.zones.clone_from(&status.zones);
                 self.members.votes.away.clone_from(&status.away);

@@ -153,7 +153,8 @@ impl Group {
             self.consensus.raise_level(Envelope::peek_level(bytes).lasting());
             match Envelope::peek_name(bytes) {
                 Some((origin, boot, sequence)) if origin == self.consensus.me => {
-                    self.check_own_change(boot, sequence)
+                    self.check_own_change(boot, sequence);
+                    self.recovery.note_committed(boot);
                 }
                 Some(name) => self.proposals.forget_forwarded(name),
                 None => {}

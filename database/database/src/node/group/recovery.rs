@@ -1,15 +1,17 @@
 //! Notices that a member has lost data, and follows its recovery.
 //!
 //! Such a member has also forgotten its boot numbers, which name its changes, its requests about
-//! leases and its calls to other replicas. So it has the boot number 0 and sends none of these. To
-//! its clients it has no leader. Raft's recovery ends with a barrier, an empty entry that the
-//! leader appends for it. When the replica has applied that, the session table has the last boot
-//! from which a change of this member was applied.
+//! leases and its calls to other replicas. So it sends none of these, and to its clients it has no
+//! leader. It gets a new number in three steps:
 //!
-//! The member then sends a *claim*: a change without any effect, whose boot number is far above
-//! that one. Only when the session table has reached that number does the node go on, with a still
-//! higher one. If it loses its data again, the next barrier follows the claim, so the next life gets
-//! a higher number than this one, even if none of this life's own changes has been applied yet.
+//! 1. Raft's recovery ends with a barrier, an empty entry that the leader appends for it. When the
+//!    replica has applied that, the session table has the member's last boot that made a change.
+//! 2. The member proposes a *claim*: a change without any effect, whose boot number is far above
+//!    that one. Its own number, which was 0 so far, is now far above the claim's.
+//! 3. When the session table has reached the claim's number, the member serves again.
+//!
+//! If the member loses its data once more, the next barrier follows the claim in the log. So the
+//! next life gets a higher number, even if no other change of this life has been applied yet.
 
 use bytes::Bytes;
 use synod_raft::{self as raft, Contradiction, Index, Raft};
@@ -37,21 +39,19 @@ enum Stage {
     CatchingUp,
     /// The replica has been asked for the last boot.
     Asked,
-    /// The replica has answered, and the node has to choose a boot number.
-    Answered(LastBoot),
-    /// The claim is sent until the session table has reached its boot number.
-    Claiming {
-        boot: u64,
-        /// The applied index at which the replica was last asked for the last boot.
-        asked_at: Index,
-    },
+    /// The replica has answered with this boot number.
+    Answered(u64),
+    /// The session table has not reached the claim's boot number yet.
+    Claiming(Claim),
 }
 
-/// The boot number that the session table has for this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::node) enum LastBoot {
-    BeforeClaim(u64),
-    AfterClaim(u64),
+struct Claim {
+    boot: u64,
+    /// Whether it has been seen among the committed entries. It is not sent again then.
+    is_committed: bool,
+    /// The applied index at which the replica was last asked for the last boot.
+    asked_at: Index,
 }
 
 impl Recovery {
@@ -112,39 +112,50 @@ impl Recovery {
                 self.stage = Stage::Asked;
                 fx.work(Job::LastBoot);
             }
-            Stage::Claiming { asked_at, .. } if *asked_at < applied => {
-                *asked_at = applied;
+            Stage::Claiming(claim) if claim.asked_at < applied => {
+                claim.asked_at = applied;
                 fx.work(Job::LastBoot);
             }
             _ => {}
         }
     }
 
-    /// Takes the replica's answer. Those that come after the one that shows the claim are ignored.
-    pub fn take_last_boot(&mut self, last: u64) {
+    /// Takes the replica's answer. Returns whether it ends the recovery, because it shows the claim.
+    pub fn take_last_boot(&mut self, last: u64) -> bool {
         match self.stage {
-            Stage::Asked => self.stage = Stage::Answered(LastBoot::BeforeClaim(last)),
-            Stage::Claiming { boot, .. } if last >= boot => {
-                self.stage = Stage::Answered(LastBoot::AfterClaim(last));
+            Stage::Asked => self.stage = Stage::Answered(last),
+            Stage::Claiming(claim) if last >= claim.boot => {
+                self.stage = Stage::None;
+                return true;
             }
+            // The replica may have been asked several times for the claim.
             _ => {}
         }
+        false
     }
 
-    /// The replica's answer, if the node has to act on it now.
-    pub fn last_boot(&self) -> Option<LastBoot> {
-        if let Stage::Answered(last) = self.stage { Some(last) } else { None }
+    /// The last boot of this member that has changed something, once the replica has told it. The
+    /// node then begins the claim. `None` in all other stages.
+    pub fn last_boot(&self) -> Option<u64> {
+        if let Stage::Answered(boot) = self.stage { Some(boot) } else { None }
     }
 
     /// Begins to send the claim of this boot number.
     pub fn claim(&mut self, boot: u64, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
-        self.stage = Stage::Claiming { boot, asked_at: Index(0) };
+        self.stage = Stage::Claiming(Claim { boot, is_committed: false, asked_at: Index(0) });
         self.send_claim(consensus, fx);
     }
 
-    /// Sends the claim to the leader, if there is a claim and a leader. The timer repeats that.
+    /// Records that a change in this member's name is committed, with this boot number.
+    pub fn note_committed(&mut self, boot: u64) {
+        if let Stage::Claiming(claim) = &mut self.stage {
+            claim.is_committed |= boot >= claim.boot;
+        }
+    }
+
+    /// Sends the claim to the leader, if there is one. The timer repeats that until it is committed.
     pub fn send_claim(&self, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
-        let Stage::Claiming { boot, .. } = self.stage else { return };
+        let Stage::Claiming(Claim { boot, is_committed: false, .. }) = self.stage else { return };
         fx.arm_resend_timer();
         let Some(leader) = consensus.raft.leader() else { return };
 
@@ -155,15 +166,12 @@ impl Recovery {
             fx.send(leader, Message::Forward(vec![claim]));
         }
     }
-
-    pub fn finish(&mut self) {
-        self.stage = Stage::None;
-    }
 }
 
-/// The envelope of a claim. Its change must not raise the format level of the log: a leader drops
-/// such a change while any member is down. An empty transaction has the first level, but would take
-/// a revision in a divided keyspace.
+/// The envelope of a claim. An empty list of checkpoints never has an effect, while an empty
+/// transaction takes a revision in a divided keyspace. But a leader drops a change that would raise
+/// the format level while a member is down. So a log below the level of checkpoints, which cannot be
+/// divided, gets the transaction.
 fn encode_claim(consensus: &Consensus, boot: u64) -> Bytes {
     let change = if consensus.level() >= Level::LEASE_CHECKPOINTS {
         Change::LeaseCheckpoint(Vec::new())

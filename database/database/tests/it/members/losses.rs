@@ -97,10 +97,10 @@ fn intercept_changes(world: &mut World) -> Vec<InFlight<Message>> {
     world.cluster.network.extract_if(.., |sent| matches!(sent.message, Message::Forward(_))).collect()
 }
 
-// Guarantee (recovery): A change that a member sent between two losses of its data has no effect
-// after the second recovery, and no client gets its result.
+// Guarantee (recovery): A change that a member sent between two losses of its data, and that arrives
+// late, neither stops the member nor gives a client its result.
 #[test]
-fn a_late_change_from_between_two_recoveries_is_ignored() {
+fn a_late_change_from_between_two_recoveries_is_not_taken_for_a_new_one() {
     let mut world = published(5);
     let (leader, [wiped, _]) = world.roles();
     recover(&mut world, wiped);
@@ -109,13 +109,15 @@ fn a_late_change_from_between_two_recoveries_is_ignored() {
     assert_eq!(late.len(), 1);
 
     recover(&mut world, wiped);
-    world.put(wiped, "of the new life".to_owned());
+    let replies = world.cluster.replies.len();
     for sent in late {
         assert!(world.cluster.receive(sent));
     }
     world.run(2_000);
+    assert_eq!(world.replica(leader).revision(), 2, "its outcome was unknown, so it may take effect");
+    assert_eq!(world.cluster.replies.len(), replies);
+    world.put(wiped, "of the new life".to_owned());
     assert_eq!(world.acknowledged.len(), 1);
-    assert_eq!(world.replica(leader).revision(), 2);
 }
 
 #[test]
