@@ -121,7 +121,7 @@ pub enum Job {
         /// The client's request, if there is one.
         id: Option<RequestId>,
     },
-    /// Look this member's last boot up in the session table, at the end of a recovery.
+    /// Look this member's last boot up in the session table, for the last steps of a recovery.
     /// [`Done::LastBoot`] follows.
     LastBoot,
     /// One [tick](crate::ShardingConfig::tick) has passed in a divided keyspace.

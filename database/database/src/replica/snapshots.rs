@@ -333,7 +333,7 @@ fn load<K: Kv>(state: &mut State<K>, point: &SnapshotMeta, is_shared: bool) -> V
     assert!(fits, "expected the snapshot of {point:?}, found that of {:?}", state.point);
 
     let boot = state.sessions.boot(state.config.me);
-    // A recovering member has no boot number yet, which is shown by 0.
+    // A recovering member has the boot number 0 until it has caught up.
     if boot > state.boot && state.boot > 0 {
         exit_with(format!(
             "expected a snapshot with changes of this member's start number {} or earlier ones, found one of \

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use synod_machine::{NodeId, Output};
-use synod_sim::manual::{Cluster, Environment};
+use synod_sim::manual::{Cluster, Environment, InFlight};
 use synod_storage::kv::MemoryKv;
 
 use crate::common::*;
@@ -67,6 +67,23 @@ pub trait Simulated {
         let cluster = self.cluster_mut();
         cluster.wipe(id);
         cluster.environment.engines.remove(&id);
+    }
+
+    /// Removes the changes that are on their way to a leader from the network, and returns them.
+    fn intercept_changes(&mut self) -> Vec<InFlight<Message>> {
+        let is_change = |sent: &mut InFlight<Message>| matches!(sent.message, Message::Forward(_));
+        self.cluster_mut().network.extract_if(.., is_change).collect()
+    }
+
+    /// Runs until a change is on its way to a leader, and intercepts it.
+    fn intercept_next_change(&mut self) -> InFlight<Message> {
+        for _step in 0..100_000 {
+            if let Some(sent) = self.intercept_changes().pop() {
+                return sent;
+            }
+            assert!(self.cluster_mut().advance());
+        }
+        panic!("expected a change on its way to a leader")
     }
 
     fn up(&self) -> Vec<NodeId> {

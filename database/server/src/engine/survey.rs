@@ -208,10 +208,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_member_of_a_newer_list_is_missed_if_it_is_silent() {
-        let survey = survey(OWN_LIST_INDEX + 1, &[PEER]).await;
-        assert_eq!(survey.silent(), [NodeId(FURTHER)]);
-        assert_eq!(survey.name_of(NodeId(FURTHER)), "n3");
+    async fn a_member_of_a_list_that_is_not_older_is_missed_if_it_is_silent() {
+        for index in [OWN_LIST_INDEX, OWN_LIST_INDEX + 1] {
+            let survey = survey(index, &[PEER]).await;
+            assert_eq!(survey.silent(), [NodeId(FURTHER)]);
+            assert_eq!(survey.name_of(NodeId(FURTHER)), "n3");
+        }
     }
 
     #[tokio::test]

@@ -154,7 +154,7 @@ impl Group {
             match Envelope::peek_name(bytes) {
                 Some((origin, boot, sequence)) if origin == self.consensus.me => {
                     self.check_own_change(boot, sequence);
-                    self.recovery.note_committed(boot);
+                    self.recovery.note_committed(boot, sequence);
                 }
                 Some(name) => self.proposals.forget_forwarded(name),
                 None => {}

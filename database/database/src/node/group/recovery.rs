@@ -26,6 +26,9 @@ use crate::lives::REPLACE;
 use crate::node::effects::Fx;
 use crate::node::{Job, Message, NodeConfig};
 
+/// The sequence number of a claim. No client's request has it.
+const CLAIM_SEQUENCE: u64 = SEQUENCES_MAX;
+
 pub(in crate::node) struct Recovery {
     stage: Stage,
     has_lost_data: bool,
@@ -146,10 +149,11 @@ impl Recovery {
         self.send_claim(consensus, fx);
     }
 
-    /// Records that a change in this member's name is committed, with this boot number.
-    pub fn note_committed(&mut self, boot: u64) {
+    /// Records that a change in this member's name is committed, with these numbers. Only the claim
+    /// counts: an earlier life's change may have its boot number, and never reach the session table.
+    pub fn note_committed(&mut self, boot: u64, sequence: u64) {
         if let Stage::Claiming(claim) = &mut self.stage {
-            claim.is_committed |= boot >= claim.boot;
+            claim.is_committed |= boot == claim.boot && sequence == CLAIM_SEQUENCE;
         }
     }
 
@@ -178,8 +182,7 @@ fn encode_claim(consensus: &Consensus, boot: u64) -> Bytes {
     } else {
         Change::Store(Operation::Txn(TxnRequest::default()))
     };
-    // No client's request has this sequence number.
-    let name = (consensus.me, boot, SEQUENCES_MAX);
+    let name = (consensus.me, boot, CLAIM_SEQUENCE);
     let floor = 0;
     Envelope::new(name, floor, change).encode()
 }

@@ -260,8 +260,8 @@ impl Questions {
     fn answer(&self, host: &impl Host, question: &Bytes) -> Response {
         let is_sound = !host.store().is_damaged() && !host.is_corrupt();
         let standing = Standing { applied: host.applied(), is_sound, stuck_at: self.stuck_at };
-        // A member that recovers has no boot number and no vote. It counts as silent, so that no
-        // other gives up its vote meanwhile.
+        // A member that recovers has no vote until it has caught up. It counts as silent, so that
+        // no other gives up its vote meanwhile.
         let lacking = if host.is_recovering() { Response::Unreachable } else { Response::Lacking(standing) };
         // Corrupt data must not spread.
         if host.is_corrupt() || (!is_sound && host.has_flaw(DamageFlaw::DamagedMemberHelpsNobody)) {

@@ -1,7 +1,5 @@
 //! Members that have lost data are noticed, and a store is brought up to its log.
 
-use synod_sim::manual::InFlight;
-
 use super::*;
 
 /// Checks that a node stops soon, with this in its message.
@@ -92,11 +90,6 @@ fn recover(world: &mut World, node: NodeId) {
     assert!(world.group(node).recovered_at().is_some());
 }
 
-/// Removes the changes that are on their way to a leader from the network, and returns them.
-fn intercept_changes(world: &mut World) -> Vec<InFlight<Message>> {
-    world.cluster.network.extract_if(.., |sent| matches!(sent.message, Message::Forward(_))).collect()
-}
-
 // Guarantee (recovery): A change that a member sent between two losses of its data, and that arrives
 // late, neither stops the member nor gives a client its result.
 #[test]
@@ -105,7 +98,7 @@ fn a_late_change_from_between_two_recoveries_is_not_taken_for_a_new_one() {
     let (leader, [wiped, _]) = world.roles();
     recover(&mut world, wiped);
     world.cluster.command(wiped, Command::Propose(Change::Store(put("late", 0))));
-    let late = intercept_changes(&mut world);
+    let late = world.intercept_changes();
     assert_eq!(late.len(), 1);
 
     recover(&mut world, wiped);
@@ -137,7 +130,7 @@ fn a_claim_is_repeated_until_it_arrives_and_a_late_one_does_no_harm() {
         let mut late = Vec::new();
         for _step in 0..5_000 {
             assert!(world.cluster.advance());
-            late.extend(intercept_changes(&mut world));
+            late.extend(world.intercept_changes());
         }
         assert!(late.len() > 1 && world.group(wiped).is_recovering());
 
@@ -152,19 +145,33 @@ fn a_claim_is_repeated_until_it_arrives_and_a_late_one_does_no_harm() {
 }
 
 #[test]
+fn a_committed_claim_is_not_repeated_for_a_slow_replica() {
+    let mut world = published(7);
+    let (leader, [wiped, _]) = world.roles();
+    world.wipe(wiped);
+    world.start_with(wiped, |config| config.recovers = true);
+    let claim = world.intercept_next_change();
+    let before = world.group(leader).raft().last_index();
+
+    world.cluster.work_at_once = false;
+    assert!(world.cluster.receive(claim));
+    world.run(5_000);
+    assert!(world.group(wiped).is_recovering());
+    assert_eq!(world.group(leader).raft().last_index(), before.next());
+}
+
+#[test]
 fn a_member_that_becomes_the_leader_before_its_claim_is_applied_proposes_it_itself() {
     let mut world = published(7);
     let (leader, [wiped, _]) = world.roles();
     world.wipe(wiped);
     world.start_with(wiped, |config| config.recovers = true);
-    while intercept_changes(&mut world).is_empty() {
-        assert!(world.cluster.advance());
-    }
+    world.intercept_next_change();
 
     world.cluster.command(leader, Command::Transfer(wiped));
     for _step in 0..5_000 {
         assert!(world.cluster.advance());
-        intercept_changes(&mut world);
+        world.intercept_changes();
     }
     assert_eq!(world.leader(), wiped);
     assert!(world.group(wiped).recovered_at().is_some());

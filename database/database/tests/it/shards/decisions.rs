@@ -244,3 +244,31 @@ fn a_decision_that_no_entry_holds_rests_on_all_keys() {
     world.change(5, Operation::Txn(txn));
     assert_eq!(world.list(5, KeyRange::key("g")).count, 1);
 }
+
+/// The transaction has the boot number of the claim. It lacks a decision, so it is committed without
+/// reaching the session table.
+#[test]
+fn a_late_transaction_of_an_earlier_life_does_not_stand_in_for_a_claim() {
+    const WIPED: u64 = 5;
+    let start_empty = |world: &mut World| {
+        world.wipe(WIPED);
+        world.start_with(WIPED, |config| config.recovers = true);
+    };
+    let has_recovered = |world: &World| !world.group(WIPED).is_recovering();
+    let mut world = World::started(8, &[("", &[1, 2, 3]), ("c", &[2, 3, 4])]);
+    world.elect(1);
+    world.run(3_000);
+    let revision = world.replica(1).revision();
+
+    start_empty(&mut world);
+    world.run_until("the first recovery", has_recovered);
+    world.run(3_000);
+    assert_eq!(world.replica(1).revision(), revision, "a claim takes no revision");
+    world.send(WIPED, Command::Propose(Change::Store(put_if("a", CompareResult::Equal, "d"))));
+    let late = world.intercept_next_change();
+
+    start_empty(&mut world);
+    let _lost_claim = world.intercept_next_change();
+    assert!(world.cluster.receive(late));
+    world.run_until("the second recovery", has_recovered);
+}
