@@ -65,7 +65,7 @@ impl Survey {
         Survey::take_with(NodeId(config.member_id), List::of(list), own, ask).await
     }
 
-    /// Takes the survey of the member `me`. `ask` gets the member that is expected, and its URL.
+    /// Asks on behalf of the member `me`. `ask` gets the member that is expected, and its URL.
     async fn take_with<F: Future<Output = Option<Answer>>>(
         me: NodeId,
         list: List,

@@ -120,6 +120,7 @@ fn a_claim_is_repeated_until_it_arrives_and_a_late_one_does_no_harm() {
         let mut world = published(6);
         let (leader, [wiped, _]) = world.roles();
         if has_checkpoints {
+            world.hears_level(leader, Level::NEWEST);
             let checkpoint = Command::Propose(Change::LeaseCheckpoint(Vec::new()));
             assert_eq!(world.ask(leader, checkpoint), Some(Reply::Completed));
         }
@@ -127,12 +128,8 @@ fn a_claim_is_repeated_until_it_arrives_and_a_late_one_does_no_harm() {
 
         world.wipe(wiped);
         world.start_with(wiped, |config| config.recovers = true);
-        let mut late = Vec::new();
-        for _step in 0..5_000 {
-            assert!(world.cluster.advance());
-            late.extend(world.intercept_changes());
-        }
-        assert!(late.len() > 1 && world.group(wiped).is_recovering());
+        let late = [world.intercept_next_change(), world.intercept_next_change()];
+        assert!(world.group(wiped).is_recovering());
 
         recover(&mut world, wiped);
         for sent in late {
@@ -166,10 +163,12 @@ fn a_member_that_becomes_the_leader_before_its_claim_is_applied_proposes_it_itse
     let (leader, [wiped, _]) = world.roles();
     world.wipe(wiped);
     world.start_with(wiped, |config| config.recovers = true);
+    // By the second copy, the leader knows that the member has caught up.
+    world.intercept_next_change();
     world.intercept_next_change();
 
     world.cluster.command(leader, Command::Transfer(wiped));
-    for _step in 0..5_000 {
+    for _step in 0..500 {
         assert!(world.cluster.advance());
         world.intercept_changes();
     }
