@@ -256,7 +256,7 @@ fn unreadable_refusal(config: &MemberConfig, damage: &str) -> String {
     format!(
         "{damage}. That segment may have acknowledged writes, and no other member votes. Nothing was changed. Try \
          again when the disk works. If a sector stays bad, {COPY_READABLE_SECTORS}. The next start then says \
-         which writes are missing. `synod salvage {}` saves what is sound",
+         which writes are missing. If the cluster has no shards, `synod salvage {}` saves what is sound",
         config.data_dir.display()
     )
 }
@@ -271,7 +271,7 @@ fn refusal(config: &MemberConfig, damage: &str, log: &NewLog) -> String {
     format!(
         "{damage}. Acknowledged writes after entry {} may be missing, and no other member votes. Nothing was changed. Put \
          the segment back if you have it. To go on without these writes, {mark}start once with --force-new-cluster. \
-         `synod salvage {}` saves what is sound",
+         If the cluster has no shards, `synod salvage {}` saves what is sound",
         log.last.0,
         config.data_dir.display()
     )

@@ -150,7 +150,7 @@ pub enum StartError {
     },
     /// The directory belongs to a member that was removed.
     #[error(
-        "this member was removed from the cluster. Keep {} until `synod status` shows that the cluster is healthy without it. If another member was forced, it may have writes that the cluster lacks, which `synod salvage` saves. To use the machine again, delete it, add a member with `synod member add`, and start it with what that prints",
+        "this member was removed from the cluster. Keep {} until `synod status` shows that the cluster is healthy without it. If another member was forced, it may have writes that the cluster lacks, which `synod salvage` saves unless the cluster has shards. To use the machine again, delete it, add a member with `synod member add`, and start it with what that prints",
         path.display()
     )]
     Removed {

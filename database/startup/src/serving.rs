@@ -155,13 +155,14 @@ pub async fn start_or_replace(
 /// The failure of a start. If the cause is damage, it has advice.
 fn refusal(config: &ServeConfig, error: &ServeError) -> Failure {
     let is_damage = matches!(error, ServeError::Start(error) if error.is_damage());
-    let advice =
-        is_damage.then(|| format!(". `synod salvage {}` saves what is sound", config.data_dir.display()));
+    let directory = config.data_dir.display();
+    let advice = is_damage
+        .then(|| format!(". If the cluster has no shards, `synod salvage {directory}` saves what is sound"));
     Failure::internal(format!("member {} does not start: {error}{}", config.name, advice.unwrap_or_default()))
 }
 
-/// Starts a member. The outer error comes from the preparations: its settings, files and client
-/// ports. The inner one is the server's, and is kept apart so that the caller can recognize damage.
+/// Starts a member. The outer error comes from [`prepare`]. The inner one is the server's, and is
+/// kept apart so that the caller can recognize damage.
 async fn try_start(
     config: &ServeConfig,
     threads: Threads,
@@ -170,6 +171,42 @@ async fn try_start(
     if let Some(directory) = &config.wal_dir {
         wal_dir::link(&config.data_dir, directory)?;
     }
+    let Prepared { options, member, mut listeners, metrics } = prepare(config, threads)?;
+    listeners.extend(listener);
+    expiry::watch(config, &metrics);
+    let running = Running::start_with_options(options, member, listeners, metrics).await;
+    if running.is_ok() {
+        force::note_start(config);
+    }
+    Ok(running)
+}
+
+/// What the server needs to start a member.
+struct Prepared {
+    options: ServeOptions,
+    member: MemberOptions,
+    listeners: Vec<Listener>,
+    metrics: Metrics,
+}
+
+/// Fails if the member's settings, files or client ports would refuse its start, or if `bind_others`
+/// fails. It leaves the data directory alone, and closes all sockets again.
+pub fn check_start<T>(
+    config: &ServeConfig,
+    threads: Threads,
+    bind_others: impl FnOnce() -> Result<T, Failure>,
+) -> Result<(), Failure> {
+    // Sockets can only be bound within a runtime.
+    let runtime = threads.runtime()?;
+    let _entered = runtime.enter();
+    // They are bound at the same time, as in a start, so that a port that is named twice is found.
+    let _others = bind_others()?;
+    let _prepared = prepare(config, threads)?;
+    Ok(())
+}
+
+/// Reads the files that the settings name, and binds the client ports.
+fn prepare(config: &ServeConfig, threads: Threads) -> Result<Prepared, Failure> {
     let mut options = options(config)?;
     // The limit on open files may allow fewer connections and threads than are wanted.
     let wanted =
@@ -180,19 +217,13 @@ async fn try_start(
     let metrics = Metrics::new();
     let help = "Lines of the log that were dropped, because an output was blocked or failed";
     metrics.register("synod_log_dropped_lines", help, log::dropped_lines());
-    expiry::watch(config, &metrics);
     if config.has_extensive_metrics {
         metrics.measure_rpcs();
     }
 
     let member = member_options(config, threads, share.spare_files, &metrics)?;
-    let mut listeners = sockets::for_clients(config)?;
-    listeners.extend(listener);
-    let running = Running::start_with_options(options, member, listeners, metrics).await;
-    if running.is_ok() {
-        force::note_start(config);
-    }
-    Ok(running)
+    let listeners = sockets::for_clients(config)?;
+    Ok(Prepared { options, member, listeners, metrics })
 }
 
 /// The member's options beside its `MemberConfig`. This opens the audit log. `spare_files` is the

@@ -68,6 +68,24 @@ const ACTS: &[Act] = &[
         ],
         is_in_manual: false,
     },
+    // These empty a file that exists. The callers write their own output, or a file with a new name.
+    Act {
+        calls: &["File::create(", "fs::write(", ".truncate(true)"],
+        callers: &[
+            "lib/storage/src/kv/fjall/current_file.rs",
+            "lib/storage/src/kv/fjall/original_marks.rs",
+            "lib/storage/src/kv/fjall/spare_manifest.rs",
+            "lib/storage/src/wal/directory.rs",
+            "database/backup/src/archive.rs",
+            "database/ctl/src/commands/bench/mod.rs",
+            "database/datadir/src/checked_file.rs",
+            "database/datadir/src/placeholder.rs",
+            "database/datadir/src/saved_copy.rs",
+            "database/startup/src/serving/self_signed.rs",
+            "program/synod/src/commands/man.rs",
+        ],
+        is_in_manual: false,
+    },
     Act {
         calls: &["remove_generation(", ".retire()"],
         callers: &[
@@ -118,6 +136,25 @@ const ACTS: &[Act] = &[
             "database/database/src/replica/state/mirror.rs",
             "database/database/src/replica/state/shards.rs",
         ],
+        is_in_manual: true,
+    },
+    Act {
+        calls: &[".compact_step("],
+        callers: &[
+            "lib/storage/src/mvcc/clear.rs",
+            "database/database/src/replica/base.rs",
+            "database/database/src/replica/damage/impairment.rs",
+            "database/database/src/replica/replay.rs",
+            "database/database/src/replica/restore.rs",
+            "database/database/src/replica/restore/repetition.rs",
+            "database/datadir/src/defragment.rs",
+            "database/datadir/src/new_member.rs",
+        ],
+        is_in_manual: true,
+    },
+    Act {
+        calls: &[".postpone_refused_repair("],
+        callers: &["lib/storage/src/mvcc/repair.rs", "database/database/src/replica/damage/repairs.rs"],
         is_in_manual: true,
     },
     Act {

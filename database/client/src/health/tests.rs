@@ -328,6 +328,17 @@ fn roll_call(summaries: impl IntoIterator<Item = Summary>) -> RollCall {
     RollCall { first, replies }
 }
 
+// Guarantee (api): A member's warning, as of work that keeps failing, makes the cluster degraded.
+#[test]
+fn a_warning_degrades_the_cluster() {
+    let mut summaries = [1, 2, 3].map(|id| summary(id, 1, &[1, 2, 3], 70));
+    assert_eq!(roll_call(summaries.clone()).report().verdict(), Verdict::Healthy);
+    summaries[1].warnings.push("cannot scrub its store".to_owned());
+    let report = roll_call(summaries).report();
+    assert_eq!(report.verdict(), Verdict::Degraded);
+    assert!(report.sentence().contains("n2 cannot scrub its store"), "{}", report.sentence());
+}
+
 // Guarantee (api): `synod status` shows every member that answers at an endpoint, whatever the
 // first one lists. It gives only the advice of the member with the newest log, and gives it once.
 #[test]

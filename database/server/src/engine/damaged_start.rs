@@ -1,6 +1,7 @@
 //! A member of a cluster whose directory cannot be opened: it waits until the error has passed, or
 //! until the others can do without its data.
 
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -100,6 +101,7 @@ fn log_wait(config: &MemberConfig, damage: &StartError, needed: StillNeeded) {
         StillNeeded::LastHolder => "each shard has another holder that runs".to_owned(),
         _ => "a majority of the voters has a leader and all its data".to_owned(),
     };
+    let last_resort = last_resort(&config.data_dir, needed);
     let remedy = match damage {
         StartError::Log(_) => format!(". Or {COPY_READABLE_SECTORS}. Then start the member again"),
         _ => String::new(),
@@ -107,8 +109,31 @@ fn log_wait(config: &MemberConfig, damage: &StartError, needed: StillNeeded) {
     tracing::error!(
         %damage,
         "this member cannot start, and its directory may have the last copy of some data. It waits until \
-         {until}, and then recovers in a new directory. If that cannot happen, stop it, and save what is \
-         sound with `synod salvage {}`{remedy}",
-        config.data_dir.display()
+         {until}, and then recovers in a new directory. If that cannot happen, {last_resort}{remedy}"
     );
+}
+
+/// What the operator can do if the wait does not end. A salvage refuses a member with shards, and
+/// only [`StillNeeded::LastHolder`] shows that this member has some.
+fn last_resort(data_dir: &Path, needed: StillNeeded) -> String {
+    if needed == StillNeeded::LastHolder {
+        return "restore a backup, or stop it and run `synod shard abandon SHARD` for each shard that only it holds"
+            .to_owned();
+    }
+    format!(
+        "stop it, and restore a backup. If the cluster has no shards, `synod salvage {}` saves what is sound",
+        data_dir.display()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_holder_of_a_shard_is_not_advised_to_salvage() {
+        let advice = |needed| last_resort(Path::new("data"), needed);
+        assert!(!advice(StillNeeded::LastHolder).contains("salvage"));
+        assert!(advice(StillNeeded::NoMajority).contains("no shards, `synod salvage data`"));
+    }
 }

@@ -239,6 +239,28 @@ fn stopping_the_newer_member_is_the_way_to_insist() {
     assert_eq!(ask(&machine, 2, "get --prefix '' --keys-only"), "old\n\n");
 }
 
+// Guarantee (recovery): A forced start that a port or a file refuses has not dropped the other
+// members.
+#[test]
+fn a_forced_start_that_cannot_serve_changes_nothing() {
+    let machine = Machine::new();
+    drop(found(&machine));
+    let holder = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let taken = holder.local_addr().expect("its address");
+    for (flags, words) in [
+        (format!("--listen-metrics-urls http://{taken}"), "change --listen-metrics-urls"),
+        (format!("--web-listen http://{taken}"), "change --web-listen"),
+        ("--audit-log a.etcd/member".to_owned(), "--audit-log"),
+    ] {
+        let mut refused = start(&machine, 0, &format!("{FORCE} {flags}"));
+        refused.wait_for_words(words);
+        assert_ne!(refused.wait(), Some(0), "{}", refused.log());
+    }
+    let _members = [0, 1, 2].map(|rank| start(&machine, rank, ""));
+    ask(&machine, 0, "put new yes");
+    assert_eq!(ask(&machine, 0, "member list").lines().count(), MEMBERS.len());
+}
+
 // Guarantee (recovery): If all members are started with `--force-new-cluster` at once, one goes
 // ahead, and it has all acknowledged writes.
 #[test]

@@ -22,9 +22,13 @@ fn with_small_disk() -> Option<(Machine, Member)> {
     Some((machine, holder))
 }
 
+fn launch(machine: &Machine, flags: &str) -> Member {
+    let command = serve("a", PLAIN, PEER, &format!("--data-dir disk/a {flags}"));
+    machine.start(&command.replacen("exec", &format!("exec {INSIDE}"), 1))
+}
+
 fn start(machine: &Machine) -> Member {
-    let command = serve("a", PLAIN, PEER, "--data-dir disk/a").replacen("exec", &format!("exec {INSIDE}"), 1);
-    let mut member = machine.start(&command);
+    let mut member = launch(machine, "");
     member.wait_until_ready();
     member
 }
@@ -127,6 +131,20 @@ fn a_member_without_inodes_refuses_puts_and_starts() {
     machine.ok(&format!("{INSIDE} rm -r disk/foreign"));
     wait_until(|| !has_alarm(&machine));
     machine.ok("synod put after 1");
+}
+
+// Guarantee (store): A full disk fails `/health`, even without a leader that could raise `NOSPACE`.
+#[test]
+fn a_full_disk_is_unhealthy_without_the_alarm() {
+    let Some((machine, _disk)) = with_small_disk() else { return };
+    let cluster = format!("a={PEER},b=http://127.0.0.1:$PEER2");
+    let flags = format!("--initial-advertise-peer-urls {PEER} --initial-cluster {cluster}");
+    let mut member = launch(&machine, &flags);
+    member.wait_for_words("no leader");
+    let health = || machine.http("CLIENT", "GET /health", "");
+    assert!(health().contains("RAFT NO LEADER"), "{}", health());
+    machine.fails(&format!("{INSIDE} sh -c 'cat /dev/zero >disk/foreign'"), 1, "No space left");
+    wait_until(|| health().contains("ALARM NOSPACE"));
 }
 
 // Guarantee (store): An idle member whose file system has become read-only fails its probes, and is

@@ -293,7 +293,7 @@ fn advice_for_last_copy(report: &DamageReport) -> &'static str {
     } else if report.is_outcome_unknown && report.is_divided {
         "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
          disk cannot give the data back, restore a backup, or stop the member and run \
-         `synod shard abandon` for the shards that only it holds"
+         `synod shard abandon SHARD` for each shard that only it holds"
     } else if report.is_outcome_unknown {
         "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
          disk cannot give the data back, stop the member and run `synod salvage`"
@@ -304,8 +304,7 @@ fn advice_for_last_copy(report: &DamageReport) -> &'static str {
     } else if report.is_divided {
         "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
          keys come back if their file can be read again. If it cannot, overwrite a lost value, \
-         delete a lost range of keys as a whole with `synod del --escaped`, or stop the member and run \
-         `synod salvage`"
+         delete a lost range of keys as a whole with `synod del --escaped`, or restore a backup"
     } else {
         "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
          keys come back if their file can be read again, and `synod repair` fetches them from a backup or \
@@ -389,6 +388,25 @@ mod tests {
         assert!(advice.contains("compact") && !advice.contains("delete"), "{advice}");
         report.damage.newest = 1;
         assert!(describe(&report).unwrap().contains("readable again"));
+    }
+
+    // Guarantee (damage): A member with shards does not advise `synod salvage` or `synod repair`,
+    // which would refuse it.
+    #[test]
+    fn the_advice_with_shards_names_no_command_that_refuses_them() {
+        let mut report = DamageReport::default();
+        report.is_unrepaired = true;
+        report.is_last_copy = true;
+        report.damage.newest = 1;
+        for is_outcome_unknown in [false, true] {
+            report.is_outcome_unknown = is_outcome_unknown;
+            report.is_divided = false;
+            assert!(describe(&report).unwrap().contains("`synod salvage`"));
+            report.is_divided = true;
+            let advice = describe(&report).unwrap();
+            assert!(!advice.contains("synod salvage") && !advice.contains("synod repair"), "{advice}");
+            assert!(advice.contains("restore a backup"), "{advice}");
+        }
     }
 
     #[test]
