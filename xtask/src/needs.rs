@@ -24,7 +24,7 @@ pub struct Need {
 enum Source {
     /// A package of Debian.
     Debian(&'static str),
-    /// A crate, with its version.
+    /// A crate with its version, and any further flags of `cargo install`.
     Cargo(&'static str),
     /// rustup has the standard library of this target.
     Rustup,
@@ -60,8 +60,9 @@ pub const SYSUSERS: Need = debian("systemd-sysusers", "systemd");
 pub const UMOCI: Need = debian("umoci", "umoci");
 
 /// The programs that a step does not get unless it declares them.
-const WITHHELD: [Need; 18] = [
+const WITHHELD: [Need; 20] = [
     BUBBLEWRAP,
+    CHROMIUM,
     CHRONY,
     CURL,
     CXX,
@@ -74,6 +75,7 @@ const WITHHELD: [Need; 18] = [
     KADMIN,
     KDC,
     KINIT,
+    MDBOOK,
     MKFS,
     OPENSSL,
     STRACE,
@@ -100,6 +102,18 @@ pub const S3_SERVER: Need = Need {
     name: "weed",
     probe: Some("command -v weed || command -v micromamba"),
     source: Source::ByHand("install SeaweedFS, or micromamba, with which the test fetches it"),
+};
+/// For the steps that download the packages of another Debian release, and do not install them.
+pub const APT: Need = Need {
+    name: "apt-get",
+    probe: Some("command -v apt-get && command -v dpkg-deb"),
+    source: Source::ByHand("use Debian, from whose archive etcd 3.5 is downloaded"),
+};
+/// The version must support the rustdoc format of the toolchain.
+pub const SEMVER_CHECKS: Need = Need {
+    name: "cargo-semver-checks",
+    probe: Some("cargo semver-checks --version"),
+    source: Source::Cargo("cargo-semver-checks@0.51.0 --no-default-features"),
 };
 pub const CARGO_DENY: Need =
     Need { name: "cargo-deny", probe: None, source: Source::Cargo("cargo-deny@0.22.3") };

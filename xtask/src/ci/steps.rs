@@ -1,9 +1,9 @@
 //! The steps, with their lanes, the programs that they need, and the files that they depend on.
 
 use crate::needs::{
-    AUTHORITIES, BUBBLEWRAP, CARGO_DENY, CHROMIUM, CHRONY, CURL, CXX, ETCD, ETCDCTL, FAKETIME, GSS_SAMPLES,
-    IP, JAVA, KADMIN, KDC, KINIT, LINUX_ARM64, MACOS_ARM64, MDBOOK, MKFS, NODE, Need, OPENSSL, PYTHON,
-    S3_SERVER, STRACE, SYSUSERS, UMOCI, WASM,
+    APT, AUTHORITIES, BUBBLEWRAP, CARGO_DENY, CHROMIUM, CHRONY, CURL, CXX, ETCD, ETCDCTL, FAKETIME,
+    GSS_SAMPLES, IP, JAVA, KADMIN, KDC, KINIT, LINUX_ARM64, MACOS_ARM64, MDBOOK, MKFS, NODE, Need, OPENSSL,
+    PYTHON, S3_SERVER, SEMVER_CHECKS, STRACE, SYSUSERS, UMOCI, WASM,
 };
 
 /// Placeholder for the path of `synod` in a step's command.
@@ -114,6 +114,7 @@ pub const STEPS: &[Step] = &[
         .after_changes(&["Cargo.toml", "build.rs"]),
     step(Computing, "api", 90, "the crates have every released item")
         .runs("xtask released --program <synod>")
+        .needs(&[SEMVER_CHECKS])
         .after_changes(&["xtask/src/released/", "lib/", "database/", "lab/lab/", "lab/available/"]),
     step(Processes, "types", 5, "the scripts of the pages match their types")
         .runs("xtask browser --types")
@@ -181,6 +182,7 @@ pub const STEPS: &[Step] = &[
         .after_changes(&["new-cluster.md", "database/startup/", "xtask/src/new_cluster/"]),
     step(Processes, "etcdctl", 10, "flags and output match etcd's programs")
         .runs("xtask compare-cli <synod>")
+        .needs(&[APT])
         .after_changes(&[
             "database/ctl/",
             "database/client/",
@@ -210,7 +212,7 @@ pub const STEPS: &[Step] = &[
         ]),
     step(Last, "move-faults", 45, "a move survives killed leaders, and each cure of the manual works")
         .runs("torture move --program <synod>")
-        .needs(&[ETCD, ETCDCTL, IP, OPENSSL])
+        .needs(&[APT, ETCD, ETCDCTL, IP, OPENSSL])
         .after_changes(&["src/moving/", "engine/source/", "/move_state/", "/mirror.rs", "live-move.md"]),
     step(Last, "standby", 8, "a standby keeps the history of a primary with real faults")
         .runs("torture torture --short --standby --only kill,pause --slowdown 4 --program <synod>")

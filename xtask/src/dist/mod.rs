@@ -145,7 +145,7 @@ impl Release {
         for file in manual::files()? {
             write(&documents.join(file.path), &file.content, 0o644)?;
         }
-        write(&documents.join("NOTICES"), notices::text()?.as_bytes(), 0o644)?;
+        write(&documents.join("NOTICES"), notices::text(self.architecture)?.as_bytes(), 0o644)?;
         run(words("chmod -R u=rwX,go=rX").arg(prefix))
     }
 

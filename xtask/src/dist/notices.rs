@@ -9,10 +9,16 @@ use serde_json::Value;
 use synod_test_cluster::command::{cargo, output, words};
 use synod_test_cluster::repository;
 
-/// Each distinct text once, after the crates that have it.
-pub fn text() -> anyhow::Result<String> {
-    let ask = |arguments| output(cargo(arguments).current_dir(repository::root()));
-    let tree = ask("tree --locked --package synod --edges normal,no-proc-macro --prefix none")?;
+use super::architecture::Architecture;
+
+/// Each distinct text once, after the crates that have it in the program for this architecture.
+pub fn text(architecture: Architecture) -> anyhow::Result<String> {
+    let ask = |arguments: &str| output(cargo(arguments).current_dir(repository::root()));
+    let tree = ask(&format!(
+        "tree --locked --package synod --edges normal,no-proc-macro --prefix none \
+         --target {}-unknown-linux-gnu",
+        architecture.machine()
+    ))?;
     let linked = BTreeSet::from_iter(tree.lines().map(|line| line.trim_end_matches(" (*)")));
     let metadata: Value = serde_json::from_str(&ask("metadata --locked --format-version 1")?)?;
     let mut texts: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();

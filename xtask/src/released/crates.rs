@@ -12,15 +12,14 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
-use synod_test_cluster::command::{cargo, output, run};
+use synod_test_cluster::command::cargo;
 use synod_test_cluster::{released, repository};
 
 use super::new_types;
 use super::rustdoc::Documents;
 use super::workspace::{self, Library};
+use crate::needs::{self, SEMVER_CHECKS};
 
-/// The version must support the rustdoc format of the toolchain.
-const TOOL: &str = "cargo-semver-checks@0.51.0";
 /// Released packages that offer no API, although their documentation did not say so.
 const LEFT_OUT: [&str; 2] = ["synod", "synod-load"];
 
@@ -43,10 +42,7 @@ struct Version {
 /// Where the newest release already differs from an older one, as with a new field of a struct that
 /// programs build, no version can match both. The newest one counts then.
 pub fn compare(packages: &[String]) -> anyhow::Result<Comparison> {
-    if output(&mut cargo("semver-checks --version")).is_err() {
-        println!("installing {TOOL}, which takes some minutes");
-        run(cargo("install --locked --no-default-features").arg(TOOL))?;
-    }
+    needs::provide(&[SEMVER_CHECKS])?;
     let (last, older) = released::COMMITS.split_last().context("there is no release")?;
     let source = released::source(last)?;
     let packages =

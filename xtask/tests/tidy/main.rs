@@ -129,7 +129,7 @@ fn documents_point_to_what_exists() {
 
 #[test]
 fn texts_can_be_followed() {
-    apply(&[wording::unavailable_sources, wording::headless_clauses]);
+    apply(&[wording::unavailable_sources, wording::headless_clauses, wording::leaning_comments]);
 }
 
 #[test]
