@@ -256,7 +256,7 @@ impl Guard {
         Ok(())
     }
 
-    /// The greeting for a peer.
+    /// What this node tells `peer` when they meet, so that each can judge the other's disk.
     pub fn greeting(&self, peer: NodeId) -> Greeting {
         Greeting { sender: self.shown.clone(), receiver: self.ledger.peers.get(&peer).copied() }
     }

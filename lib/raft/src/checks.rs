@@ -21,7 +21,7 @@ pub enum Contradiction {
     /// The leader has another entry at an index that this node has committed. So a voter of its
     /// election had lost entries or votes.
     Committed {
-        /// The leader.
+        /// The node whose entry contradicts the committed one.
         leader: NodeId,
         /// The last entry that this node has committed.
         commit: EntryId,
@@ -30,7 +30,7 @@ pub enum Contradiction {
     },
     /// The leader counts on entries that this node has acknowledged and lacks.
     Acknowledged {
-        /// The leader.
+        /// The node that counts on the lost entries.
         leader: NodeId,
         /// The last entry that this node is known to have acknowledged.
         acknowledged: Index,

@@ -360,7 +360,7 @@ impl Raft {
         self.commit
     }
 
-    /// The log.
+    /// The entries after the last compaction, including those not yet durable or committed.
     pub fn log(&self) -> &Log {
         &self.log
     }

@@ -118,7 +118,7 @@ pub enum Message {
         term: Term,
         /// The metadata of the snapshot.
         point: SnapshotMeta,
-        /// The chunk.
+        /// The bytes that the leader's worker has read, which Raft passes on without decoding them.
         chunk: Chunk,
     },
     /// The answer to `Snapshot`.

@@ -72,7 +72,7 @@ pub struct Configuration {
 pub struct SnapshotMeta {
     /// The last entry it includes.
     pub index: Index,
-    /// Its term.
+    /// The term of the entry at `index`, against which the next append is checked.
     pub term: Term,
     /// The configuration as of that entry.
     pub configuration: Configuration,
@@ -253,7 +253,7 @@ pub enum Job {
         from: NodeId,
         /// The metadata of the snapshot. A chunk with an empty cursor begins a new installation.
         point: SnapshotMeta,
-        /// The chunk.
+        /// As the leader's worker has read it. The worker here checks it before it stores it.
         chunk: Chunk,
     },
 }
@@ -268,7 +268,7 @@ pub enum Done {
         peer: NodeId,
         /// The metadata of the snapshot.
         point: SnapshotMeta,
-        /// The chunk.
+        /// The bytes from the requested cursor on, with the cursor of the next chunk.
         chunk: Chunk,
     },
     /// The chunk could not be read, because the snapshot is gone. Begin with a new one.
@@ -279,14 +279,14 @@ pub enum Done {
     /// The chunk is stored. If `next` is `None` the snapshot is complete and durable, and has
     /// replaced the state machine.
     Installed {
-        /// The snapshot.
+        /// As in the [`Job::Install`] that this answers.
         point: SnapshotMeta,
         /// The cursor of the next chunk.
         next: Option<Bytes>,
     },
     /// The chunk is unusable: a gap or a bad checksum. Begin again with an empty cursor.
     Uninstallable {
-        /// The snapshot.
+        /// As in the [`Job::Install`] that this answers.
         point: SnapshotMeta,
     },
 }

@@ -34,7 +34,7 @@ pub struct Replicated<S: StateMachine<Command: Send, Output: Send> + 'static> {
 pub struct Status {
     /// Whether this node has its vote and knows a leader, so that it can serve.
     pub is_ready: bool,
-    /// The leader.
+    /// The member that this node takes for the leader; `None` while it knows none.
     pub leader: Option<u32>,
     /// Raft's term, which rises with each election.
     pub term: u64,

@@ -100,7 +100,7 @@ impl<M: Machine<Message: Kinds>> Stepper<M> {
         }
     }
 
-    /// The machine.
+    /// Its state after the last step.
     pub fn machine(&self) -> &M {
         &self.machine
     }

@@ -69,7 +69,7 @@ use super::stamped::LogicalClock;
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("hybrid.rs");
 
-/// Bits of the counter.
+/// The counter takes the low bits of a timestamp, and `l` the rest.
 const COUNTER_BITS: u32 = 16;
 /// `l` counts units of 2^-16 s.
 const UNITS_PER_SECOND: u64 = 1 << 16;

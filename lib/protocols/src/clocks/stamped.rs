@@ -83,7 +83,7 @@ pub trait LogicalClock {
 pub struct StampedMessage<S, T> {
     /// The clock's stamp.
     pub stamp: S,
-    /// The message.
+    /// What the wrapped machine has sent, unchanged.
     pub message: T,
 }
 
@@ -102,12 +102,12 @@ impl<M, C: LogicalClock> Stamped<M, C> {
         Stamped { machine, clock, events: Vec::new() }
     }
 
-    /// The machine.
+    /// The machine whose messages get stamps.
     pub fn machine(&self) -> &M {
         &self.machine
     }
 
-    /// The clock.
+    /// The clock that stamps the machine's messages.
     pub fn clock(&self) -> &C {
         &self.clock
     }

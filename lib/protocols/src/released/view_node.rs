@@ -109,7 +109,7 @@ impl History {
 pub enum Node {
     /// The view service.
     Service(Service),
-    /// A server.
+    /// It keeps a copy of the registers, in the role that the view gives it.
     Server(Server),
 }
 

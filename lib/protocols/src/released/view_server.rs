@@ -47,7 +47,7 @@ pub struct Update {
     pub request: RequestId,
     /// The register.
     pub key: Key,
-    /// Its new value.
+    /// It replaces the register's value when the update is applied.
     pub value: u64,
 }
 
@@ -182,7 +182,7 @@ impl Server {
         Server { keyed: KeyedServer::with(me, config, replies_anywhere), log: Arc::default() }
     }
 
-    /// The log.
+    /// The updates that this server has, including those that are not committed yet.
     pub fn log(&self) -> &Log {
         &self.log
     }

@@ -21,7 +21,7 @@ pub type WithColours = LaiYang<Transfers>;
 /// The configuration of all nodes.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// All nodes.
+    /// The processes whose states make up a snapshot.
     pub nodes: Vec<NodeId>,
     /// Whether the channels form a directed ring. Otherwise each node has a channel to every other.
     pub is_ring: bool,

@@ -106,7 +106,7 @@ pub struct Entry {
     /// Distinguishes it from another leader's value in the same slot: Raft's term. It is 0 in
     /// Multi-Paxos, which never answers with [`Answer::Proposed`].
     pub ballot: u64,
-    /// The value.
+    /// All nodes that report this slot have the same value in it.
     pub value: Value,
 }
 
@@ -127,9 +127,9 @@ pub enum Answer {
     /// The leader has the command in this slot. It is chosen if the [`Entry`] that is later
     /// reported for the slot has this ballot.
     Proposed {
-        /// The slot.
+        /// The position in the log that the leader has given to the command.
         slot: Slot,
-        /// The ballot.
+        /// The leader's ballot. An entry with another one in this slot is another leader's value.
         ballot: u64,
     },
     /// A state that includes this slot is current.

@@ -38,7 +38,7 @@ const NODE_ITEMS_MAX: usize = 16;
 /// The most bytes of the keys' shared prefix that are in the node itself.
 const PREFIX_BYTES: usize = 40;
 
-/// A value in a tree.
+/// What a tree can hold. It tells its size, so that the tree can count its memory.
 pub trait TreeValue: Clone {
     /// The size that the tree counts.
     fn bytes(&self) -> u64;

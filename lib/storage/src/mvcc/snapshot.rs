@@ -93,7 +93,7 @@ impl SnapshotCursor {
     }
 }
 
-/// A chunk of a snapshot.
+/// The part of a snapshot that begins at a cursor and is sent at once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotChunk {
     /// The bytes to send.

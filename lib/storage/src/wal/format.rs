@@ -23,7 +23,7 @@ pub const BLOCK_BYTES: usize = 4096;
 pub const DATA_OFFSET: usize = 2 * BLOCK_BYTES;
 /// The size of a frame's header.
 pub const FRAME_HEADER_BYTES: usize = 16;
-/// The alignment of frames.
+/// Frames are padded, so that each begins at a multiple of this many bytes.
 pub const FRAME_ALIGNMENT_BYTES: usize = 8;
 /// The size of a frame with a mark.
 pub const MARK_FRAME_BYTES: usize = FRAME_HEADER_BYTES + MARK_PAYLOAD_BYTES;
@@ -80,7 +80,7 @@ impl fmt::Display for RecordNumber {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LogId(pub u128);
 
-/// The header of a segment.
+/// The beginning of a segment's file, which says where in which log the segment belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentHeader {
     /// The log that it belongs to.
@@ -170,7 +170,7 @@ fn header_checksum(copy: &[u8; HEADER_BYTES]) -> u32 {
     hasher.finalize()
 }
 
-/// The kind of a frame.
+/// It says how a frame's payload and index are to be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameKind {
     /// A record. The frame's index is the record's number minus the first one of the segment.

@@ -34,7 +34,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-/// The options of a log.
+/// The settings that a log is opened with. They may differ from one opening to the next.
 #[derive(Clone, Debug)]
 pub struct LogOptions {
     /// The size of new segments: whole blocks, within the format's limits. A change takes effect

@@ -227,7 +227,7 @@ fn run_troubled(
     store
 }
 
-/// The same answer, in pages of all sizes; a single key is read at once.
+/// Reads the keys and the count of a range in pages of all sizes. A single key is read at once.
 fn in_pages(view: &View<MemorySnapshot>, request: &RangeRequest) -> (Vec<KeyValue>, i64) {
     let count = view.range_total(request).unwrap().count;
     if !request.is_pageable() {
@@ -375,7 +375,7 @@ proptest! {
     }
 }
 
-/// The same on disk, with fewer cases, since each opens real files.
+/// The engine on disk against the one in memory, with few cases, since each opens real files.
 #[cfg(feature = "disk")]
 mod disk {
     use synod_storage::kv::{FjallKv, FjallOptions};

@@ -60,7 +60,7 @@ impl<T: Clone> ReplicatedLog<T> {
         self
     }
 
-    /// The clock.
+    /// What this process knows of the events that each process has seen.
     pub fn clock(&self) -> &MatrixClock {
         &self.clock
     }

@@ -99,7 +99,7 @@ impl MatrixClock {
         &self.rows[&self.me]
     }
 
-    /// All rows.
+    /// The vector clock of each process, as far as this one knows it.
     pub fn rows(&self) -> &Matrix {
         &self.rows
     }

@@ -20,7 +20,7 @@ use super::{Event, Outcome, TransactionId, Vote};
 
 /// A node of any protocol, as the conditions see it.
 pub trait CommitNode {
-    /// The node's id.
+    /// The id by which messages and lists of participants name this node.
     fn id(&self) -> NodeId;
     /// The transactions whose votes it collects, with their participants.
     fn voting(&self) -> impl Iterator<Item = (TransactionId, BTreeSet<NodeId>)>;

@@ -69,7 +69,7 @@ impl Vote {
 /// on the protocol.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message<B> {
-    /// The transaction.
+    /// The transaction that `body` is about.
     pub transaction: TransactionId,
     /// The content.
     pub body: B,
@@ -126,7 +126,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// The transaction.
+    /// The transaction that the event is about.
     pub fn transaction(&self) -> TransactionId {
         let (Event::Voted(transaction, _) | Event::Decided(transaction, _) | Event::InDoubt(transaction)) =
             self;

@@ -20,7 +20,7 @@ use super::{
 pub struct Round {
     /// The client's request at the first leader; `None` at other nodes, and after a restart.
     pub client: Option<RequestId>,
-    /// All participants.
+    /// The nodes whose votes decide the outcome: a commit needs a chosen Yes of each.
     pub participants: BTreeSet<NodeId>,
     /// This node's ballot. In ballot 0 the participants propose.
     pub ballot: Ballot,

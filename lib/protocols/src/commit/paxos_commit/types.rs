@@ -23,7 +23,7 @@ pub enum Body<W> {
     Prepare {
         /// The participant's part.
         work: W,
-        /// All participants.
+        /// The nodes whose votes decide the outcome. The receiver needs them if it has to lead.
         participants: BTreeSet<NodeId>,
     },
     /// Leader to acceptor: asks it to promise this ballot.
@@ -38,18 +38,18 @@ pub enum Body<W> {
     /// To an acceptor: asks it to accept these votes. In ballot 0 a participant sends its own vote,
     /// in higher ballots a leader sends those of all.
     Phase2a {
-        /// The ballot.
+        /// An acceptor that has promised a higher ballot rejects the votes.
         ballot: Ballot,
-        /// The votes.
+        /// The vote that is proposed for each of these participants.
         votes: Votes,
         /// All participants, so that the acceptor knows when it has the votes of all.
         participants: BTreeSet<NodeId>,
     },
     /// Acceptor to leader: it has accepted these votes.
     Phase2b {
-        /// The ballot.
+        /// The ballot of the `Phase2a` that this answers.
         ballot: Ballot,
-        /// The votes.
+        /// Each is chosen once a majority of the acceptors has accepted it in one ballot.
         votes: Votes,
     },
     /// Acceptor to leader: this higher ballot is already promised.
@@ -78,25 +78,25 @@ pub struct Pledge {
 pub enum Record<R: Resource> {
     /// Participant: it has voted Yes and is bound by the decision.
     Prepared {
-        /// The transaction.
+        /// The transaction that stays in doubt until a `Resolved` record follows.
         transaction: TransactionId,
         /// Its part, as redo record and as locks.
         work: R::Work,
-        /// All participants.
+        /// The nodes whose votes decide the outcome, kept so that it can lead after a restart.
         participants: BTreeSet<NodeId>,
     },
     /// Acceptor: its state, which replaces the one before.
     Pledged {
-        /// The transaction.
+        /// An acceptor has a separate state for each transaction.
         transaction: TransactionId,
         /// The state.
         pledge: Pledge,
     },
     /// Any node: the outcome.
     Resolved {
-        /// The transaction.
+        /// The transaction that is no longer in doubt at this node.
         transaction: TransactionId,
-        /// The outcome.
+        /// Whether the work takes effect. It is final.
         outcome: Outcome,
     },
     /// The state that all earlier records add up to.

@@ -117,7 +117,7 @@ pub enum Phase {
     Voting {
         /// The request that gets the outcome.
         client: RequestId,
-        /// The participants.
+        /// The nodes that were asked to prepare. A commit needs a Yes of each.
         participants: BTreeSet<NodeId>,
         /// The participants that voted Yes.
         willing: BTreeSet<NodeId>,

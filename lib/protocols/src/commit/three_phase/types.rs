@@ -15,7 +15,7 @@ pub enum Body<W> {
     Prepare {
         /// The participant's part.
         work: W,
-        /// All participants.
+        /// The nodes that must finish the transaction among themselves if the coordinator fails.
         participants: BTreeSet<NodeId>,
     },
     /// Participant to coordinator: the answer to `Prepare`, Yes or No.
@@ -54,25 +54,25 @@ pub enum State {
 pub enum Record<R: Resource> {
     /// Participant: it has voted Yes and is bound by the decision.
     Prepared {
-        /// The transaction.
+        /// The transaction that stays in doubt until a `Resolved` record follows.
         transaction: TransactionId,
         /// Its part, as redo record and as locks.
         work: R::Work,
-        /// All participants.
+        /// The nodes that it can ask for the outcome after a restart.
         participants: BTreeSet<NodeId>,
     },
     /// Coordinator: all have voted Yes. Without this record it aborts after a crash.
     Precommitted {
-        /// The transaction.
+        /// The transaction that the coordinator may no longer abort on its own.
         transaction: TransactionId,
-        /// All participants.
+        /// The nodes that have voted, kept so that the coordinator finds them after a restart.
         participants: BTreeSet<NodeId>,
     },
     /// Any node: the outcome.
     Resolved {
-        /// The transaction.
+        /// The transaction that is no longer in doubt at this node.
         transaction: TransactionId,
-        /// The outcome.
+        /// Whether the work takes effect. It is final.
         outcome: Outcome,
     },
     /// The state that all earlier records add up to.

@@ -13,7 +13,7 @@ use super::{Coordinated, LogState, Outcome, Prepared, Presumption, Resource, Tra
 pub enum Message<W> {
     /// Coordinator to participant, first phase: asks whether it can do its part.
     Prepare {
-        /// The transaction.
+        /// It also names the coordinator, which gets the vote.
         transaction: TransactionId,
         /// The participant's part.
         work: W,
@@ -22,26 +22,26 @@ pub enum Message<W> {
     },
     /// Participant to coordinator: the answer to `Prepare`.
     Vote {
-        /// The transaction.
+        /// As in the `Prepare` that this answers.
         transaction: TransactionId,
-        /// The vote.
+        /// A Yes binds the participant until it learns the outcome.
         vote: Vote,
     },
     /// The outcome, which a participant gets in the second phase or as the answer to `Inquire`.
     Decision {
-        /// The transaction.
+        /// The transaction that the receiver may now finish.
         transaction: TransactionId,
-        /// The outcome.
+        /// Whether the receiver applies its work or drops it.
         outcome: Outcome,
     },
     /// Participant to coordinator: it has recorded the decision and will not ask for it.
     Ack {
-        /// The transaction.
+        /// As in the `Decision` that this answers.
         transaction: TransactionId,
     },
     /// A participant in doubt asks the coordinator or another participant for the outcome.
     Inquire {
-        /// The transaction.
+        /// The transaction in which the sender has voted Yes.
         transaction: TransactionId,
     },
 }
@@ -57,28 +57,28 @@ pub enum Record<R: Resource> {
     /// Coordinator, presumed commit only: written before the first message, with the participants
     /// that may later be in doubt.
     Collecting {
-        /// The transaction.
+        /// After a crash it is aborted, unless a decision follows in the log.
         transaction: TransactionId,
-        /// The participants.
+        /// The nodes to tell of that abort, since they would otherwise presume a commit.
         participants: BTreeSet<NodeId>,
     },
     /// Coordinator: the decision.
     Decided {
-        /// The transaction.
+        /// The transaction whose voting this record ends.
         transaction: TransactionId,
-        /// The outcome.
+        /// A commit needs that no participant has voted No, and that no vote is missing.
         outcome: Outcome,
         /// The participants that must acknowledge it.
         told: BTreeSet<NodeId>,
     },
     /// Coordinator: no participant will ask any more.
     Ended {
-        /// The transaction.
+        /// The transaction that the coordinator may now forget.
         transaction: TransactionId,
     },
     /// Participant: it has voted Yes and is bound by the decision.
     Prepared {
-        /// The transaction.
+        /// The transaction that stays in doubt until a `Resolved` record follows.
         transaction: TransactionId,
         /// Its part, as redo record and as locks.
         work: R::Work,
@@ -87,9 +87,9 @@ pub enum Record<R: Resource> {
     },
     /// Participant: the outcome.
     Resolved {
-        /// The transaction.
+        /// The transaction that is no longer in doubt at this node.
         transaction: TransactionId,
-        /// The outcome.
+        /// Whether the work takes effect. It is final.
         outcome: Outcome,
     },
     /// The state that all earlier records add up to.
@@ -113,7 +113,7 @@ impl<W> Message<W> {
         synod_machine::Kinds::kind(self)
     }
 
-    /// The transaction.
+    /// The transaction that the message is about.
     pub fn transaction(&self) -> TransactionId {
         match self {
             Message::Prepare { transaction, .. }

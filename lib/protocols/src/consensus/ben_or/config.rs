@@ -9,7 +9,7 @@ use crate::config_error::ConfigError;
 /// Options of a group, the same for all processes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
-    /// All processes.
+    /// The whole group, including the process itself. Their number is N.
     pub processes: BTreeSet<NodeId>,
     /// How many of them may crash (t): fewer than half.
     pub faults: usize,

@@ -28,7 +28,7 @@ impl Step {
 pub struct Message {
     /// The round, from 1.
     pub round: u64,
-    /// The step.
+    /// What the sender says in this step of its round.
     pub step: Step,
     /// The value. Only a proposal can be without one.
     pub value: Option<Bit>,
@@ -39,9 +39,9 @@ pub struct Message {
 pub enum Event {
     /// It has decided.
     Decided {
-        /// The value.
+        /// All processes that decide have the same one.
         value: Bit,
-        /// The round.
+        /// The round that this process was in when it decided.
         round: u64,
     },
 }

@@ -115,7 +115,7 @@ pub use message::{Event, Message, Step};
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
-/// A process.
+/// One of the processes that agree on a bit, with the help of a coin.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     me: NodeId,
@@ -177,7 +177,7 @@ impl Process {
         self.round
     }
 
-    /// Its step in this round.
+    /// How far it has come within its current round.
     pub fn step_of_round(&self) -> Step {
         self.step
     }

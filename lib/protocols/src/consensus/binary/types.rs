@@ -54,7 +54,7 @@ pub const REQUESTS_MAX: usize = 1_024;
 /// A process of any protocol that agrees on one bit, as the checks of agreement and validity see
 /// it.
 pub trait BinaryProcess {
-    /// The process's id.
+    /// The id by which the other processes address it.
     fn id(&self) -> NodeId;
     /// The value with which it began, if it has.
     fn input(&self) -> Option<Bit>;

@@ -18,7 +18,7 @@ use super::{Ballot, Memberships, Slot, Snapshot, Value, Vote};
 /// A change of the state that must survive a crash. [`Log::apply`] applies it.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Write {
-    /// A promise.
+    /// The acceptor accepts nothing below this ballot any more, in any slot.
     Promise(Ballot),
     /// Values accepted in consecutive slots.
     Votes {
@@ -26,7 +26,7 @@ pub enum Write {
         ballot: Ballot,
         /// The slot of the first value.
         first: Slot,
-        /// The values.
+        /// One for each slot from `first` on, without gaps.
         values: Vec<Value>,
         /// The votes up to this slot are known to be chosen.
         chosen: Slot,
@@ -35,7 +35,7 @@ pub enum Write {
     Chosen {
         /// The slot of the first value.
         first: Slot,
-        /// The values.
+        /// One for each slot from `first` on, without gaps.
         values: Vec<Value>,
     },
     /// The whole log, in place of all earlier writes.

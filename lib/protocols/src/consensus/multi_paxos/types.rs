@@ -12,9 +12,9 @@ use super::{Ballot, Memberships, Slot, Value};
 /// An acceptor's vote in a slot: the value, and the ballot that proposed it.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
-    /// The ballot.
+    /// Of the votes in a slot, a new leader takes over the one with the highest ballot.
     pub ballot: Ballot,
-    /// The value.
+    /// A ballot proposes only one value for a slot.
     pub value: Value,
 }
 
@@ -23,14 +23,14 @@ pub struct Vote {
 pub enum Message {
     /// Phase 1a, for all slots at once: requests a promise of this ballot.
     Prepare {
-        /// The ballot.
+        /// The ballot in which the sender wants to lead.
         ballot: Ballot,
         /// The candidate knows all values up to this slot.
         after: Slot,
     },
     /// Phase 1b: the acceptor accepts nothing below this ballot any more, in any slot.
     Promise {
-        /// The ballot.
+        /// As in the `Prepare` that this answers.
         ballot: Ballot,
         /// The acceptor knows all values up to this slot; the candidate must learn them first.
         chosen: Slot,
@@ -50,7 +50,7 @@ pub enum Message {
     },
     /// Phase 2b: the acceptor has accepted the ballot's values in these slots.
     Accepted {
-        /// The ballot.
+        /// The ballot in which the leader has proposed the values.
         ballot: Ballot,
         /// The first slot.
         first: Slot,
@@ -61,12 +61,12 @@ pub enum Message {
     Refused {
         /// The refused ballot.
         ballot: Ballot,
-        /// The promised one.
+        /// The ballot that the leader would have to exceed.
         promised: Ballot,
     },
     /// The leader is alive, and checks that it still leads.
     Heartbeat {
-        /// Its ballot.
+        /// The ballot in which the sender leads.
         ballot: Ballot,
         /// The number of this leader's round of heartbeats, from 1. A heartbeat with 0 only
         /// announces `chosen`, and its answer confirms no read.
@@ -76,7 +76,7 @@ pub enum Message {
     },
     /// The answer to a heartbeat: the sender has promised no higher ballot.
     Alive {
-        /// The ballot.
+        /// As in the heartbeat that this answers.
         ballot: Ballot,
         /// The round of the heartbeat that it answers.
         round: u64,
@@ -123,9 +123,9 @@ pub enum Command {
     /// Store this state of the state machine after a slot, so that the log up to there can be
     /// dropped.
     Snapshot {
-        /// The slot.
+        /// The last slot that the state includes.
         slot: Slot,
-        /// The state.
+        /// In the state machine's own encoding, which the log does not read.
         state: Bytes,
     },
 }
@@ -164,7 +164,7 @@ pub enum Event {
     Chosen {
         /// The slot of the first value.
         first: Slot,
-        /// The values.
+        /// In the order of their slots, without gaps.
         values: Vec<Value>,
     },
     /// The state machine is to be replaced by this snapshot.

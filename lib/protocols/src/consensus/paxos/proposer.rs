@@ -29,7 +29,7 @@ pub enum Phase<V> {
     BackingOff,
     /// Phase 1: it collects promises.
     Preparing {
-        /// Its ballot.
+        /// The ballot that it asks the acceptors to promise.
         ballot: Ballot,
         /// The write after which the ballot cannot be used again. Requests wait until it is
         /// durable. It is `None` only with a planted bug.

@@ -112,7 +112,7 @@ impl Protocol {
     }
 }
 
-/// A message.
+/// A messenger from one general to the other, who may be caught on the way.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// Its number, from 1.
@@ -136,9 +136,9 @@ pub enum Command {
 /// A general's action at dawn.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// It attacks.
+    /// This ends well only if the other general attacks too.
     Attacks,
-    /// It stays.
+    /// It does not attack, so an attack of the other general would fail.
     Stays,
 }
 
@@ -149,7 +149,7 @@ pub enum Timer {
     Dawn,
 }
 
-/// A general.
+/// One of the two generals, who must both attack at dawn or both stay.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct General {
     me: NodeId,

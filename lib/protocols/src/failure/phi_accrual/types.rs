@@ -10,7 +10,7 @@ use super::Phi;
 pub enum Message {
     /// The first heartbeat after a start.
     Start,
-    /// A heartbeat.
+    /// Every later one. The gaps between arrivals are the detector's samples.
     Heartbeat,
 }
 

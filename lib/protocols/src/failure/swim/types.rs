@@ -51,9 +51,9 @@ impl State {
 /// A member, as another knows it.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Member {
-    /// Its id.
+    /// The address of messages to this member.
     pub node: NodeId,
-    /// Its state.
+    /// What the observer believes of it, which may be out of date.
     pub state: State,
     /// The incarnation that the state refers to.
     pub incarnation: Incarnation,
@@ -76,7 +76,7 @@ pub struct Rumour {
     pub node: NodeId,
     /// The incarnation that the claim refers to.
     pub incarnation: Incarnation,
-    /// The claim.
+    /// What is said about the member in that incarnation.
     pub claim: Claim,
 }
 
@@ -123,7 +123,7 @@ pub enum Message {
     Ping {
         /// The sender's number of this ping.
         probe: u64,
-        /// Rumours.
+        /// Claims about members that travel along, which saves messages of their own.
         rumours: Vec<Rumour>,
     },
     /// Asks a helper to ping `target`.
@@ -135,7 +135,7 @@ pub enum Message {
         /// How long the sender waits for the answer. The helper sends a `Nack` if the target has
         /// not answered shortly before that. `None` asks for no `Nack`.
         patience: Option<Duration>,
-        /// Rumours.
+        /// Claims about members that travel along, which saves messages of their own.
         rumours: Vec<Rumour>,
     },
     /// The answer to a `Ping`: the sender is up. As a helper's answer to a `PingRequest`, it says
@@ -143,7 +143,7 @@ pub enum Message {
     Ack {
         /// The number in the request.
         probe: u64,
-        /// Rumours.
+        /// Claims about members that travel along, which saves messages of their own.
         rumours: Vec<Rumour>,
     },
     /// From a helper: the target has not answered it either (Lifeguard, section IV-A).
@@ -153,7 +153,7 @@ pub enum Message {
     },
     /// Rumours in addition to those with probes.
     Gossip {
-        /// Rumours.
+        /// Claims about members that the sender is still spreading.
         rumours: Vec<Rumour>,
     },
     /// A part of the sender's table.
@@ -253,7 +253,7 @@ pub enum Phase {
     /// itself.
     #[default]
     Starting,
-    /// It is a member.
+    /// It takes part in the group, and has not begun to leave.
     Member,
     /// It has announced its leave and will do so once more. Then it answers the `Leave` command,
     /// which has this id.

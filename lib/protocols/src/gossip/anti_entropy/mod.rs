@@ -109,7 +109,7 @@ pub enum Message<K, V> {
     Everything {
         /// The terms as seen by the sender.
         terms: Terms,
-        /// The range.
+        /// The part of the replica that is compared. Entries outside it are not sent.
         range: Range,
         /// All entries in the range that may be sent.
         entries: Vec<(K, Entry<V>)>,
@@ -118,7 +118,7 @@ pub enum Message<K, V> {
     Versions {
         /// The terms as seen by the sender.
         terms: Terms,
-        /// The range.
+        /// The part of the replica that is compared. Keys outside it are not listed.
         range: Range,
         /// The sender's versions.
         versions: Vec<(K, EntryVersion)>,
@@ -127,7 +127,7 @@ pub enum Message<K, V> {
     Tree {
         /// The terms as seen by the sender.
         terms: Terms,
-        /// The range.
+        /// The parent of `children` in the tree of digests.
         range: Range,
         /// Its non-empty children.
         children: Vec<(Range, Digest)>,

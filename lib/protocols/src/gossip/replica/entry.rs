@@ -21,7 +21,7 @@ pub struct Stamp {
 /// The content of a version.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Content<V> {
-    /// A value.
+    /// The key was set to this value.
     Value(V),
     /// The key was deleted.
     Death(Certificate),
@@ -42,7 +42,7 @@ pub struct Certificate {
 pub struct Entry<V> {
     /// When and where the update was made.
     pub stamp: Stamp,
-    /// The content.
+    /// A value, or the certificate of the key's deletion.
     pub content: Content<V>,
 }
 

@@ -57,7 +57,7 @@ pub struct Acceptor {
 pub struct Accepted {
     /// The ticket with the client, the session key and the end of its validity.
     pub ticket: Ticket,
-    /// The authenticator.
+    /// The client's proof that it has the ticket's session key, decrypted.
     pub authenticator: Authenticator,
 }
 
@@ -74,7 +74,7 @@ impl Acceptor {
         }
     }
 
-    /// Its key.
+    /// The current long-term key, with which tickets for this server are encrypted.
     pub fn key(&self) -> Key {
         Key::LongTerm { owner: self.me, version: self.key_version }
     }

@@ -47,7 +47,7 @@ pub enum Attack {
 }
 
 impl Attack {
-    /// All attacks.
+    /// Each variant once, for code that tries or lists them all.
     pub const ALL: [Attack; 9] = [
         Attack::Lose,
         Attack::HoldBack,

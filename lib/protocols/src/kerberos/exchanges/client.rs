@@ -41,7 +41,7 @@ pub struct ClientConfig {
     pub lifetime: Duration,
 }
 
-/// A client.
+/// A user's side of the exchanges: it gets tickets, keeps them, and shows them to services.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Client {
     config: ClientConfig,

@@ -24,7 +24,7 @@ const LIFETIME: Duration = Duration::from_secs(36_000);
 /// The parties of a realm. The node `n3` has the principal `p3`.
 #[derive(Clone, Debug)]
 pub struct Realm {
-    /// The clients.
+    /// The nodes that get tickets, and authenticate to the services.
     pub clients: Vec<NodeId>,
     /// The configuration of every client, with the addresses of the other parties. Its `me` and
     /// `key` are placeholders, which each client replaces with its own.

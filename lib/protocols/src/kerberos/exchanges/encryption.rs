@@ -23,7 +23,7 @@ pub enum Key {
     /// Shared with the key distribution centre. A user's key is derived from the password, a
     /// service has it in its key table.
     LongTerm {
-        /// The owner.
+        /// The user or service that shares it with the centre.
         owner: Principal,
         /// Rises with each change of the key.
         version: u32,
@@ -49,7 +49,7 @@ pub enum Usage {
     TgsReply = 8,
     /// The authenticator for a service.
     ApAuthenticator = 11,
-    /// The AP reply.
+    /// The answer by which a service authenticates itself to the client.
     ApReply = 12,
 }
 

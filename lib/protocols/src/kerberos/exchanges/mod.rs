@@ -135,11 +135,11 @@ fn send_packet<M: Machine<Message = Packet>>(
 /// A node of any role.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Party {
-    /// A client.
+    /// It gets tickets, and shows them to services.
     Client(Client),
     /// The key distribution centre.
     Centre(Kdc),
-    /// A service.
+    /// It accepts the clients that show a valid ticket and a fresh authenticator.
     Service(Service),
     /// An adversary on the network.
     Adversary(Adversary),

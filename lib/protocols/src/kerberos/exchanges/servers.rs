@@ -237,7 +237,7 @@ impl Service {
         Service { acceptor, wire, log: Log::default(), pending: Vec::new() }
     }
 
-    /// Its acceptor.
+    /// The part that checks tickets and authenticators, and has the replay cache.
     pub fn acceptor(&self) -> &Acceptor {
         &self.acceptor
     }

@@ -45,7 +45,7 @@ impl fmt::Display for Stamp {
 pub struct Ticket {
     /// The client that may use it.
     pub client: Principal,
-    /// The server that it is for.
+    /// The principal with whose long-term key it is encrypted.
     pub server: Principal,
     /// The session key.
     pub session: Key,
@@ -58,7 +58,7 @@ pub struct Ticket {
 /// Proof that the sender of a ticket currently has its session key (section 5.5.1).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Authenticator {
-    /// The client.
+    /// It must be the client that the ticket names.
     pub client: Principal,
     /// The time, unique for this client.
     pub time: Stamp,
@@ -97,7 +97,7 @@ pub struct KdcPart {
 pub enum Body {
     /// KRB_AS_REQ: requests the first ticket.
     AsRequest {
-        /// The client.
+        /// The principal that the sender claims to be. Only that one can decrypt the reply.
         client: Principal,
         /// The server: the ticket-granting service.
         server: Principal,
@@ -111,7 +111,7 @@ pub enum Body {
     },
     /// KRB_AS_REP.
     AsReply {
-        /// The client.
+        /// The principal that the ticket was issued to. This field is not encrypted.
         client: Principal,
         /// The ticket, encrypted for the server.
         ticket: Sealed<Ticket>,
@@ -129,7 +129,7 @@ pub enum Body {
     },
     /// KRB_TGS_REP.
     TgsReply {
-        /// The client.
+        /// The principal that the ticket was issued to. This field is not encrypted.
         client: Principal,
         /// The ticket, encrypted for the service.
         ticket: Sealed<Ticket>,
@@ -220,7 +220,7 @@ impl ErrorCode {
 pub enum Command {
     /// Authenticate to a service, and get the tickets for it.
     Access {
-        /// The service.
+        /// The principal that the ticket is requested for.
         service: Principal,
         /// Whether the service must authenticate itself, too.
         mutual: bool,
@@ -258,18 +258,18 @@ pub enum Reply {
 pub enum Event {
     /// A client has made an authenticator.
     Made {
-        /// The client.
+        /// The principal that the authenticator names as its maker.
         client: Principal,
-        /// The server that it is for.
+        /// The principal of the ticket that it is sent with.
         server: Principal,
-        /// Its time.
+        /// The time in the authenticator, which differs for each one of this client.
         time: Stamp,
     },
     /// A service has accepted a client.
     Accepted {
         /// The service.
         server: Principal,
-        /// The client.
+        /// The principal that the service now believes it is talking to.
         client: Principal,
         /// The authenticator's time.
         time: Stamp,
@@ -306,9 +306,9 @@ pub enum Write {
 /// An authenticator in a replay cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Seen {
-    /// Its time.
+    /// The time that the client has put into it, not that of its arrival.
     pub time: Stamp,
-    /// Its client.
+    /// Together with the time it identifies the authenticator at this server.
     pub client: Principal,
 }
 

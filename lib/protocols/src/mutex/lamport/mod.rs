@@ -94,7 +94,7 @@ pub enum Message {
     Release(u64),
 }
 
-/// A process.
+/// A process that enters when its request is the oldest, and all others have sent later stamps.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     me: NodeId,

@@ -177,7 +177,7 @@ pub enum Timer {
 /// A request in progress, and the answers of its arbiters.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Attempt {
-    /// The request.
+    /// Its stamp and process, by which arbiters decide between competing requests.
     pub request: Request,
     /// The client's command that waits for it.
     pub client: RequestId,

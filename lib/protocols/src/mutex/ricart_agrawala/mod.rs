@@ -174,7 +174,7 @@ struct Attempt {
     is_inside: bool,
 }
 
-/// A process.
+/// A process that enters when it has the permission of all others.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     me: NodeId,

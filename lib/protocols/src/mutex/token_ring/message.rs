@@ -21,10 +21,10 @@ impl fmt::Display for Number {
     }
 }
 
-/// The token.
+/// The right to enter, which travels round the ring.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Token {
-    /// Its number.
+    /// It tells this token from one that was made to replace it.
     pub number: Number,
     /// How many processes have had it.
     pub hops: u64,

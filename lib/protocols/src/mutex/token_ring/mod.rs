@@ -155,7 +155,7 @@ impl Progress {
     }
 }
 
-/// A process.
+/// A member of the ring, which enters only while it has the token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     me: NodeId,

@@ -32,7 +32,7 @@
 //!
 //! # What it assumes
 //!
-//! The same as the view service: clocks whose rates differ little, and disks that keep their data.
+//! Clocks whose rates differ little, and disks that keep their data, as for the view service.
 //! Processes and machines stop when they fail; links may lose, repeat and reorder messages.
 //!
 //! # What it costs

@@ -31,7 +31,7 @@ pub enum VersionedValue {
     Tagged {
         /// The tag of the write.
         tag: Tag,
-        /// Its value.
+        /// The bytes of the write with this tag.
         value: Bytes,
     },
     /// The values that no later write replaced.
@@ -89,7 +89,7 @@ impl VersionedValue {
         }
     }
 
-    /// All values.
+    /// No value before the first write, one for a register, and one for each sibling.
     pub fn values(&self) -> Vec<Bytes> {
         match self {
             VersionedValue::Nothing => Vec::new(),

@@ -20,7 +20,7 @@ impl Level {
     /// All levels, the strongest first.
     pub const ALL: [Level; 4] = [Level::Linearizable, Level::Sequential, Level::Causal, Level::Eventual];
 
-    /// Its name.
+    /// The word for this level in text, in lower case.
     pub const fn name(self) -> &'static str {
         match self {
             Level::Linearizable => "linearizable",

@@ -36,9 +36,9 @@ pub struct Stamp {
 /// A value with the stamp of its write. Only the eventual level needs stamps.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Version {
-    /// The stamp.
+    /// Of two versions of a key, the one with the higher stamp wins.
     pub stamp: Stamp,
-    /// The value.
+    /// What a read returns while this is the node's version of the key.
     pub value: Value,
 }
 
@@ -76,9 +76,9 @@ pub enum Body {
     },
     /// A write at the causal level.
     Update {
-        /// The key.
+        /// The variable that was written.
         key: Key,
-        /// The value.
+        /// The receiver shows it only after the writes that causally precede it.
         value: Value,
         /// How many writes of each node the writer had applied before.
         seen: VersionVector,
@@ -99,7 +99,7 @@ pub enum Message {
     Received(u64),
     /// A write at the eventual level, which is sent once.
     Mail {
-        /// The key.
+        /// The variable that was written.
         key: Key,
         /// The value with its stamp.
         version: Version,

@@ -20,7 +20,7 @@ impl fmt::Display for Identifier {
 /// A node and its identifier.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Peer {
-    /// Its identifier.
+    /// Its position on the ring.
     pub id: Identifier,
     /// Its address for messages.
     pub node: NodeId,

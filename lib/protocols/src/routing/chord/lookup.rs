@@ -105,7 +105,7 @@ impl Search {
         Search::new(ring, key, own)
     }
 
-    /// The key.
+    /// The position on the ring whose owner is sought.
     pub fn key(&self) -> Identifier {
         self.key
     }

@@ -26,7 +26,7 @@ impl Table {
         Table { ring, me, kept, predecessor: None, successors: Vec::new(), fingers }
     }
 
-    /// The predecessor.
+    /// The node before this one on the ring; `None` while it knows none.
     pub fn predecessor(&self) -> Option<Peer> {
         self.predecessor
     }

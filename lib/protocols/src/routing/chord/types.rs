@@ -24,7 +24,7 @@ pub struct Departure {
 /// The result of a lookup.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Found {
-    /// The key.
+    /// The position on the ring whose owner is sought.
     pub key: Identifier,
     /// The owner of the key.
     pub owner: Peer,

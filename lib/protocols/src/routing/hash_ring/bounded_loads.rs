@@ -24,7 +24,7 @@ pub struct Slack {
     pub per_thousand: u32,
 }
 
-/// The location of a key.
+/// A key's position on the ring, and the node that has it, which need not be the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct KeyLocation {
     position: u64,
@@ -34,7 +34,7 @@ struct KeyLocation {
 /// A key that moved.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Relocation<K> {
-    /// The key.
+    /// The key whose data the caller has to move.
     pub key: K,
     /// The node where it was; `None` if it is new.
     pub from: Option<NodeId>,
@@ -174,7 +174,7 @@ impl<K: Ord + Clone> BoundedLoads<K> {
         self.capacity_of(weight, self.keys.len() as u64)
     }
 
-    /// The ring.
+    /// The nodes and their positions, which give each key its first choice of a node.
     pub fn ring(&self) -> &HashRing {
         &self.ring
     }

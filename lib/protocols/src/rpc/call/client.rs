@@ -43,7 +43,7 @@ pub struct ClientConfig {
     pub retry: RetryPolicy,
 }
 
-/// A client.
+/// The caller's side: it binds to a server, sends calls, and repeats them as their semantics ask.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Client {
     me: NodeId,

@@ -122,11 +122,11 @@ const NEEDS: Needs = Needs { bounded_delay: true, stable_storage: true, ..Needs:
 /// A node of any role.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Party<S> {
-    /// A client.
+    /// It calls procedures, and waits for their results.
     Client(Client),
-    /// A server.
+    /// It executes the procedures of the service `S`.
     Server(Server<S>),
-    /// The binder.
+    /// It tells clients which server has an interface.
     Binder(Binder),
 }
 

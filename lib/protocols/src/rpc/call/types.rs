@@ -23,16 +23,16 @@ pub struct Incarnation(pub u64);
 /// section 3.2).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Activity {
-    /// The client.
+    /// The node that makes the calls.
     pub client: NodeId,
-    /// Its incarnation.
+    /// It rises with each restart of the client, so new calls cannot be taken for old ones.
     pub incarnation: Incarnation,
 }
 
 /// Identifies a call. All its repetitions have the same id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CallId {
-    /// The activity.
+    /// The client's incarnation, within which `sequence` is unique.
     pub activity: Activity,
     /// The number of the call, from 1.
     pub sequence: u64,
@@ -65,7 +65,7 @@ pub enum Semantics {
 /// The server of an interface.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Binding {
-    /// The server.
+    /// The node to which clients send their calls.
     pub server: NodeId,
     /// Its incarnation, which at-most-once calls are bound to.
     pub incarnation: Incarnation,
@@ -74,9 +74,9 @@ pub struct Binding {
 /// A request to execute a call.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
-    /// The call.
+    /// Each repetition has the same id, by which the server can recognise it.
     pub call: CallId,
-    /// Its semantics.
+    /// How often the call may be executed.
     pub semantics: Semantics,
     /// The incarnation of the server that it is for.
     pub server: Incarnation,
@@ -85,7 +85,7 @@ pub struct Request {
     pub closed: u64,
     /// Incarnations of the client before this one have no open calls.
     pub oldest: Incarnation,
-    /// The procedure.
+    /// The procedure's number within its interface.
     pub procedure: u32,
     /// The marshaled arguments.
     pub arguments: Bytes,
@@ -98,21 +98,21 @@ pub enum Message {
     Request(Request),
     /// The call was executed.
     Response {
-        /// The call.
+        /// As in the request that this answers.
         call: CallId,
         /// The marshaled results.
         results: Bytes,
     },
     /// The server has not executed the call, as far as it knows.
     Refused {
-        /// The call.
+        /// As in the request that this answers.
         call: CallId,
         /// The reason.
         refusal: Refusal,
     },
     /// The call is being executed, so the client can wait longer.
     Working {
-        /// The call.
+        /// As in the request that this answers.
         call: CallId,
     },
     /// To the binder: asks for the server of an interface.
@@ -152,9 +152,9 @@ pub enum Refusal {
 pub enum Command {
     /// Call a procedure.
     Call {
-        /// The procedure.
+        /// The procedure's number within its interface.
         procedure: u32,
-        /// The arguments.
+        /// The client marshals them before it sends the call.
         arguments: Vec<Value>,
         /// How often it may be executed.
         semantics: Semantics,
@@ -168,7 +168,7 @@ pub enum Reply {
     Returned {
         /// The call that was made.
         call: CallId,
-        /// The results.
+        /// The client has unmarshaled them from the server's response.
         results: Vec<Value>,
     },
     /// There are no results.
@@ -202,14 +202,14 @@ pub enum Failure {
 pub enum Event {
     /// A server has executed a call.
     Executed {
-        /// The call.
+        /// An id that is reported twice shows a repeated execution.
         call: CallId,
-        /// Its semantics.
+        /// The semantics that the client has asked for, which say whether it may be repeated.
         semantics: Semantics,
     },
     /// A server has ended an orphaned call.
     Exterminated {
-        /// The call.
+        /// A call from an earlier incarnation of its client.
         call: CallId,
     },
     /// A server has seen a new incarnation of a client.
@@ -217,7 +217,7 @@ pub enum Event {
     /// A call from before this client's restart, found in its log, is answered. Nobody waits for
     /// its reply.
     Recovered {
-        /// The call.
+        /// The id that the call got before the restart.
         call: CallId,
     },
 }
@@ -238,9 +238,9 @@ pub enum Timer {
 /// A call in a client's log.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Recorded {
-    /// The call.
+    /// It is kept after a restart, so the server can recognise the repetition.
     pub call: CallId,
-    /// The procedure.
+    /// The procedure's number within its interface.
     pub procedure: u32,
     /// The marshaled arguments.
     pub arguments: Bytes,
@@ -249,7 +249,7 @@ pub struct Recorded {
 /// An activity of the duplicate table in a server's log.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Remembered {
-    /// The activity.
+    /// The client's incarnation that made these calls.
     pub activity: Activity,
     /// The client needs no results of calls below this number.
     pub closed: u64,
@@ -271,12 +271,12 @@ pub enum Write {
     /// Server: an executed exactly-once call. Procedures are deterministic, so this also records
     /// its effect.
     Executed {
-        /// The request.
+        /// A restarted server executes it again, to rebuild its state.
         request: Request,
     },
     /// Server: a checkpoint that replaces all earlier writes.
     Base {
-        /// The incarnation.
+        /// The server's incarnation when it wrote the checkpoint.
         incarnation: Incarnation,
         /// The service's state ([`super::Service::save`]).
         service: Bytes,

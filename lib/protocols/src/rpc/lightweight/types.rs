@@ -28,7 +28,7 @@ pub enum Transport {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Config {
-    /// The transport.
+    /// How arguments and results get from one domain to the other.
     pub transport: Transport,
     /// Whether the server's stub copies the arguments from the A-stack before it calls the
     /// procedure. With messages it always does.
@@ -135,14 +135,14 @@ pub enum Message {
     Import,
     /// The kernel asks the server whether a client may bind.
     Bind {
-        /// The client.
+        /// The domain that wants to call the server.
         client: NodeId,
         /// The server's domain.
         life: u64,
     },
     /// The server allows the binding.
     Accept {
-        /// The client.
+        /// As in the `Bind` that this answers.
         client: NodeId,
         /// The server's domain.
         life: u64,
@@ -151,11 +151,11 @@ pub enum Message {
     Bound(Binding),
     /// The client's thread enters the kernel.
     Trap {
-        /// The call.
+        /// The client's number for the call, which comes back with its results.
         call: Call,
         /// The binding object and the A-stack that the client presents.
         stack: Stack,
-        /// The arguments.
+        /// What the client's stub passes to the procedure.
         arguments: Payload,
     },
     /// The client's thread enters the server.
@@ -164,35 +164,35 @@ pub enum Message {
         client: NodeId,
         /// The server's domain.
         life: u64,
-        /// The A-stack.
+        /// The A-stack of this call, which the thread names again when it returns.
         stack: Stack,
-        /// The arguments.
+        /// What the server's stub passes to the procedure.
         arguments: Payload,
     },
     /// The thread leaves the server.
     Return {
-        /// The A-stack.
+        /// As in the `Upcall`. It tells the kernel which call has ended.
         stack: Stack,
-        /// The results.
+        /// What the procedure has returned, on its way to the kernel.
         results: Payload,
     },
     /// The thread is back in the client.
     Resume {
-        /// The call.
+        /// As in the `Trap` that began the call.
         call: Call,
-        /// The results.
+        /// What the procedure has returned, on its way to the client's stub.
         results: Payload,
     },
     /// The thread is back in the client, with an exception.
     Raise {
-        /// The call.
+        /// As in the `Trap` that began the call.
         call: Call,
         /// The reason.
         failure: Failure,
     },
     /// Another thread of the client writes to an A-stack. The kernel takes no part in it.
     Store {
-        /// The A-stack.
+        /// The A-stack whose argument is overwritten, possibly during a call.
         stack: Stack,
         /// The new value of the argument.
         value: u64,

@@ -153,7 +153,7 @@ impl<M: Recordable> ChandyLamport<M> {
         }
     }
 
-    /// The application.
+    /// The wrapped machine, whose state and messages the snapshots record.
     pub fn application(&self) -> &M {
         &self.application
     }

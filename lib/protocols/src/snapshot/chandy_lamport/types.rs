@@ -65,7 +65,7 @@ pub struct Part<S, T> {
 /// the snapshot.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct GlobalState<S, T> {
-    /// The snapshot.
+    /// The snapshot whose parts were joined into this state.
     pub id: SnapshotId,
     /// The parts of all nodes.
     pub parts: BTreeMap<NodeId, Part<S, T>>,
@@ -96,7 +96,7 @@ pub enum Message<T, S> {
     Marker(SnapshotId),
     /// A finished part, sent to the collector.
     Part {
-        /// The snapshot.
+        /// The snapshot that this part belongs to.
         id: SnapshotId,
         /// The sender's part.
         part: Part<S, T>,

@@ -129,7 +129,7 @@ impl<M: Recordable> LaiYang<M> {
         LaiYang { me, topology, collector, application, colour: 0, history, collection, clients }
     }
 
-    /// The application.
+    /// The wrapped machine, whose state and messages the snapshots record.
     pub fn application(&self) -> &M {
         &self.application
     }

@@ -27,7 +27,7 @@ pub enum Body<T, S> {
     Application {
         /// Its number on the channel.
         number: u64,
-        /// The message.
+        /// What the application has sent, unchanged.
         message: T,
     },
     /// An empty message, which brings the colour to a process that receives no others.

@@ -67,7 +67,7 @@ pub struct Config {
 /// Money for the receiver, possibly with a task.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Transfer {
-    /// The amount.
+    /// It has left the sender's balance, and is not yet in the receiver's.
     pub amount: u64,
     /// A task to make a transfer, and how often it may be handed on.
     pub task: Option<u32>,
@@ -87,7 +87,7 @@ pub struct Pay {
 /// The recorded state of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Account {
-    /// The balance.
+    /// The money that the node had, without transfers on their way to it.
     pub balance: u64,
     /// The number of transfers that it still has to make.
     pub tasks: usize,
@@ -114,7 +114,7 @@ impl Transfers {
         Transfers { balance: config.balance, tasks: config.tasks.clone(), config }
     }
 
-    /// The balance.
+    /// The money that this node has, without transfers on their way to it.
     pub fn balance(&self) -> u64 {
         self.balance
     }

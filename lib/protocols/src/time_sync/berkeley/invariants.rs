@@ -12,7 +12,7 @@ use crate::time_sync::ntp::Offset;
 /// A corrected clock, compared with true time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Corrected {
-    /// Its node.
+    /// The node that has this clock.
     pub node: NodeId,
     /// The round that last corrected it, and the error of that measurement.
     pub agreement: Agreement,

@@ -104,7 +104,7 @@ pub enum Message {
     },
     /// The answer.
     Clock {
-        /// The round.
+        /// As in the master's question, so that a late answer is not taken for a new one.
         round: u64,
         /// The time on the sender's clock once its last correction is made.
         time: Timestamp,
@@ -113,7 +113,7 @@ pub enum Message {
     },
     /// The master corrects a clock (rule 3).
     Correct {
-        /// The round.
+        /// The round in which the master has measured the receiver's clock.
         round: u64,
         /// The correction.
         by: Offset,
@@ -173,7 +173,7 @@ pub enum Role {
 /// The last round in which a clock was corrected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Agreement {
-    /// The master.
+    /// The node that has led the round and computed the average.
     pub master: NodeId,
     /// Identifies its round.
     pub round: u64,
@@ -259,7 +259,7 @@ impl Berkeley {
         self
     }
 
-    /// Its role.
+    /// The part that this node has at present in the election and the rounds.
     pub fn role(&self) -> Role {
         self.role
     }

@@ -22,7 +22,7 @@ use crate::quorum::majority;
 pub struct Candidate {
     /// The server.
     pub node: NodeId,
-    /// Its stratum.
+    /// The number of hops from the server to a reference clock.
     pub stratum: u8,
     /// How far it is ahead of this node's clock.
     pub offset: f64,

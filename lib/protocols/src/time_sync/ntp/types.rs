@@ -68,14 +68,14 @@ pub enum Command {
 /// The answer to a [`Command`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Reply {
-    /// The time.
+    /// The adjusted clock, and the bound on its error.
     Time(Reading),
 }
 
 /// The time of the clock and its error.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Reading {
-    /// The time.
+    /// The best estimate of the true time, by the node's adjusted clock.
     pub time: Timestamp,
     /// The true time is within `time ± error`, if more than half of the usable servers are correct.
     /// `None` while the clock is not synchronized.

@@ -188,7 +188,7 @@ impl Default for FjallOptions {
     }
 }
 
-/// The engine.
+/// The ordered key-value engine on disk, built on an LSM tree.
 pub struct FjallKv {
     directory: PathBuf,
     options: FjallOptions,

@@ -132,7 +132,7 @@ fn nobody_waits_for_a_full_disk_when_the_engine_is_about_to_close() {
     drop(limited);
 }
 
-/// The same with background threads, when the failure ends in time.
+/// Background threads retry a failed write until the disk has room, or the engine is dropped.
 #[test]
 fn threads_go_on_after_a_failure_and_end_during_one() {
     let Some((directory, mut kv)) = create_in_own_process(FjallKv::open) else { return };

@@ -123,7 +123,7 @@ fn an_unsynced_batch_torn_at_any_byte_is_cut_to_its_whole_records() {
     let batch: Vec<Vec<u8>> = (2..6).map(|number| payload(number, RECORD_BYTES)).collect();
     write(&mut log, &batch);
     payloads.extend(batch);
-    // The same bytes also show the moment before the sync: there is no mark behind the batch.
+    // These bytes also show the moment before the sync: there is no mark behind the batch.
     let end = DATA_OFFSET + 4 * frame_bytes(RECORD_BYTES);
     let mut flips = 0;
     for cut in DATA_OFFSET..end {

@@ -37,7 +37,7 @@ pub struct Faults {
     pub capacity_bytes: Option<usize>,
     /// The disk is full, and overwriting needs space, too.
     pub full_on_write: bool,
-    /// Directory syncs fail.
+    /// A sync of the directory returns an error.
     pub directory_sync_fails: bool,
     /// The creation of a file waits for this.
     pub creating_waits_for: Option<Arc<Mutex<()>>>,

@@ -61,14 +61,14 @@ impl RingKey for Key {
 pub enum Command<K = Key, V = Value> {
     /// Read the value or the siblings of a key.
     Read {
-        /// The key.
+        /// It determines the replicas that are asked.
         key: K,
     },
     /// Write a new value.
     Write {
-        /// The key.
+        /// It determines the replicas that are asked.
         key: K,
-        /// The value.
+        /// It replaces a register's value, or the siblings that `seen` covers.
         value: V,
         /// The context of the writer's last read; not used by registers.
         seen: VersionVector,
@@ -82,7 +82,7 @@ pub enum Reply {
     /// The answer to a read. A register has at most one value. Siblings are ordered by their
     /// *dots*, each of which names a write by its coordinator and a counter.
     Values {
-        /// The values.
+        /// Empty if none of the replicas that answered has a value.
         values: Vec<Bytes>,
         /// The context for the next write.
         context: VersionVector,
@@ -113,21 +113,21 @@ pub enum Message<K = Key> {
     Fetch {
         /// The phase that asks.
         serial: Serial,
-        /// The key.
+        /// A receiver without a copy of this key answers too.
         key: K,
     },
     /// The answer to `Fetch`.
     Fetched {
         /// As in the request.
         serial: Serial,
-        /// The copy.
+        /// What the sender has for the key, which may be nothing or out of date.
         copy: VersionedValue,
     },
     /// Asks the receiver to merge a copy into its own.
     Store {
         /// The phase that asks; `None` for a repair, which is not answered.
         serial: Option<Serial>,
-        /// The key.
+        /// The key that `copy` is a version of.
         key: K,
         /// The copy to merge.
         copy: VersionedValue,
@@ -141,14 +141,14 @@ pub enum Message<K = Key> {
     },
     /// Hands over a copy that was kept for the receiver.
     Offer {
-        /// The key.
+        /// The key that `copy` is a version of.
         key: K,
-        /// The copy.
+        /// The receiver merges it into its own, so a repeated offer does no harm.
         copy: VersionedValue,
     },
     /// The answer to `Offer`: the copy is merged and durable.
     Taken {
-        /// The key.
+        /// As in the `Offer` that this answers.
         key: K,
         /// The offered copy, because the hint may have changed since.
         copy: VersionedValue,
@@ -161,7 +161,7 @@ pub enum Message<K = Key> {
 pub enum Record<K = Key> {
     /// The node's copy of a key changed.
     Copy {
-        /// The key.
+        /// Each key has one copy at a node.
         key: K,
         /// The whole copy.
         copy: VersionedValue,
@@ -170,7 +170,7 @@ pub enum Record<K = Key> {
     Hint {
         /// The owner of the copy.
         owner: NodeId,
-        /// The key.
+        /// Together with the owner it identifies the hint.
         key: K,
         /// The whole copy.
         copy: VersionedValue,
@@ -179,12 +179,12 @@ pub enum Record<K = Key> {
     HandedOver {
         /// The owner of the copy.
         owner: NodeId,
-        /// The key.
+        /// The key of the hint that was offered to the owner.
         key: K,
     },
     /// A checkpoint, which replaces all earlier records.
     All {
-        /// The copies.
+        /// The node's own copies, by key.
         copies: Vec<(K, VersionedValue)>,
         /// The copies kept for other nodes, by owner and key.
         hints: Vec<((NodeId, K), VersionedValue)>,

@@ -28,7 +28,7 @@ pub enum Record<K = Key, V = Value> {
     Updates {
         /// The position before the first of them.
         after: Lsn,
-        /// The updates.
+        /// In the order of the log, without gaps.
         updates: Vec<Update<K, V>>,
         /// The last update that was known to be committed.
         committed: Lsn,

@@ -39,7 +39,7 @@ type Fx<'a, K, V> = Effects<'a, Node<K, V>>;
 pub enum Node<K = Key, V = Value> {
     /// The view service.
     Service(Service),
-    /// A server.
+    /// It keeps a copy of the registers, in the role that the view gives it.
     Server(Server<K, V>),
 }
 

@@ -15,7 +15,7 @@ pub(super) struct Hop {
     pub(super) origin: NodeId,
     /// The number of the lookup at that node.
     pub(super) lookup: Call,
-    /// The key.
+    /// The position on the ring whose owner is sought.
     pub(super) key: Identifier,
     /// The number of nodes on the path so far. Includes this one unless it began the lookup.
     pub(super) hops: u32,

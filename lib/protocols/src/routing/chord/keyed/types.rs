@@ -64,14 +64,14 @@ pub enum Message<K = Key> {
     Ask {
         /// Its number.
         call: Call,
-        /// The question.
+        /// What the sender wants the receiver to tell or to do.
         question: Question<K>,
     },
     /// The answer to a question.
     Answer {
         /// The number of the question.
         call: Call,
-        /// The answer.
+        /// Its variant depends on that of the question.
         answer: Answer,
     },
     /// The sender believes that it is the receiver's predecessor (paper, figure 6; Zave: the start
@@ -99,7 +99,7 @@ pub enum Question<K = Key> {
     Neighbours,
     /// Asks for its advice for this key. Iterative lookups send this to every node on the path.
     Route {
-        /// The key.
+        /// The position on the ring whose owner is sought.
         key: Identifier,
         /// The sender, if it wants to join at this key. It is then no member, so the receiver
         /// removes any old entry for it.
@@ -111,7 +111,7 @@ pub enum Question<K = Key> {
         origin: NodeId,
         /// The number of the lookup at that node.
         lookup: Call,
-        /// The key.
+        /// The position on the ring whose owner is sought.
         key: Identifier,
         /// The number of nodes on the path so far, with the receiver and without `origin`.
         hops: u32,
@@ -120,14 +120,14 @@ pub enum Question<K = Key> {
     },
     /// Store a value.
     Put {
-        /// The key.
+        /// Its position on the ring determines the node that owns it.
         key: K,
-        /// The value.
+        /// The bytes that a later `Get` of the key returns.
         value: Bytes,
     },
     /// Read a value.
     Get {
-        /// The key.
+        /// Its position on the ring determines the node that owns it.
         key: K,
     },
     /// Transfers a range of keys to the receiver.
@@ -149,7 +149,7 @@ pub enum Question<K = Key> {
 pub enum Answer {
     /// The answer to [`Question::Neighbours`].
     Neighbours {
-        /// The predecessor.
+        /// The node before the sender on the ring; `None` if it knows none.
         predecessor: Option<Peer>,
         /// The successors, nearest first.
         successors: Vec<Peer>,
@@ -182,21 +182,21 @@ pub enum Answer {
 pub enum Command<K = Key, V = Value> {
     /// Find the owner of a key.
     Lookup {
-        /// The key.
+        /// Its position on the ring determines the node that owns it.
         key: K,
         /// How the lookup is made.
         manner: LookupMode,
     },
     /// Store a value at the key's owner.
     Put {
-        /// The key.
+        /// Its position on the ring determines the node that owns it.
         key: K,
-        /// The value.
+        /// What a later `Get` of the key returns.
         value: V,
     },
     /// Read the value at the key's owner.
     Get {
-        /// The key.
+        /// Its position on the ring determines the node that owns it.
         key: K,
     },
     /// Hand all keys over to the successor and leave the ring.

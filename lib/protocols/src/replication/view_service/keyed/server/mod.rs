@@ -35,7 +35,7 @@ const OUT_OF_STEP_SPEEDUP: u32 = 5;
 /// The most registers that `inspect` provides for the laboratory's pictures.
 const SHOWN_MAX: usize = 4;
 
-/// A server.
+/// A replica of the registers, in the role that the current view gives it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Server<K = Key, V = Value> {
     me: NodeId,
@@ -109,7 +109,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
         }
     }
 
-    /// The log.
+    /// The updates that this server has, including those that are not committed yet.
     pub fn log(&self) -> &Log<K, V> {
         &self.log
     }
