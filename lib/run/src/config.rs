@@ -20,12 +20,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::disk;
+use crate::disk::{self, OpenedLog};
 use crate::driver::{Driver, Inputs, Notice, Outputs};
 use crate::encoding::Portable;
 use crate::error::Error;
 use crate::gate::Gate;
-use crate::links::{Arrival, Links, State, Style};
+use crate::links::{Links, OpenedLinks, State, Style};
 use crate::names::{self, Names};
 use crate::node::Node;
 use crate::packet::{Cipher, Life, random};
@@ -233,7 +233,7 @@ impl Config {
         let (log, saved, durable) = match &self.data {
             Some(folder) => {
                 let opened = disk::open(folder, &self.group, self.me);
-                let (log, saved, durable) =
+                let OpenedLog { log, saved, durable } =
                     opened.map_err(|error| Error::Data(folder.clone(), error.to_string()))?;
                 (Some((log, folder.clone())), saved, durable)
             }
@@ -249,7 +249,7 @@ impl Config {
         let listener = tokio::net::TcpListener::from_std(listener)?;
         let socket = tokio::net::UdpSocket::from_std(socket)?;
         drop(entered);
-        let (links, arrivals, dials) = self.open_links(socket, address, durable)?;
+        let OpenedLinks { links, arrivals, dials } = self.open_links(socket, address, durable)?;
 
         // The driver gets notices from the other threads and commands from the handle. It sends
         // requests to the disk, jobs to the worker, and events to the handle.
@@ -310,14 +310,13 @@ impl Config {
         }
     }
 
-    /// Begins a life of the node, whose log is open and durable up to `durable`. Returns the links,
-    /// the queue of what arrives on them, and the queue of the peers to dial.
+    /// Begins a life of the node, whose log is open and durable up to `durable`.
     fn open_links(
         &self,
         socket: tokio::net::UdpSocket,
         address: SocketAddr,
         durable: Ticket,
-    ) -> Result<(Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>), Error> {
+    ) -> Result<OpenedLinks, Error> {
         let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref());
         let life = Life::from_le_bytes(random());
         // The gate is the node's guard together with its file. Its error is returned only at the
@@ -340,7 +339,7 @@ impl Config {
             advertised,
             ..State::default()
         };
-        Ok(Links::new(self.me, life, cipher, socket, address, self.style, gate?, state))
+        Ok(Links::open(self.me, life, cipher, socket, address, self.style, gate?, state))
     }
 
     fn check(&self) -> Result<(), Error> {

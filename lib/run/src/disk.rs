@@ -27,6 +27,15 @@ pub(crate) enum Request {
     Addresses(BTreeMap<NodeId, SocketAddr>),
 }
 
+/// An open log, and what earlier processes have left in it.
+pub(crate) struct OpenedLog<W> {
+    pub log: Log,
+    /// The writes that the log still has, oldest first.
+    pub saved: Vec<W>,
+    /// The ticket of the last write, or 0 if there has been none.
+    pub durable: Ticket,
+}
+
 /// The addresses that earlier processes have learned. They are only hints, which a node can learn
 /// again, so the file is not synced, and a damaged line is skipped.
 pub(crate) fn addresses(folder: &Path) -> BTreeMap<NodeId, SocketAddr> {
@@ -60,13 +69,12 @@ pub fn saved_id(folder: &Path) -> Option<NodeId> {
     NodeId::from_text(owner.strip_prefix("format 1, node ")?.split(' ').next()?)
 }
 
-/// Opens the log, and reads its writes. Returns them with the ticket of the last one. A directory
-/// of another node or group is refused.
+/// Opens the log, and reads its writes. A directory of another node or group is refused.
 pub(crate) fn open<W: DeserializeOwned>(
     folder: &Path,
     group: &str,
     me: NodeId,
-) -> Result<(Log, Vec<W>, Ticket), Box<dyn std::error::Error>> {
+) -> Result<OpenedLog<W>, Box<dyn std::error::Error>> {
     let owner = format!("format 1, node {me} of {group}");
     let log_folder = folder.join("log");
     let is_new = check_owner(folder, &owner, &log_folder)?;
@@ -95,7 +103,7 @@ pub(crate) fn open<W: DeserializeOwned>(
         };
         saved.push(decode(&bytes).ok_or_else(unknown)?);
     }
-    Ok((log, saved, durable))
+    Ok(OpenedLog { log, saved, durable })
 }
 
 /// Returns whether the directory is new, which it is while it has no file `owner`. Fails if that

@@ -80,6 +80,15 @@ pub(crate) struct Links {
     state: Mutex<State>,
 }
 
+/// New links, with the receiving ends of their channels.
+pub(crate) struct OpenedLinks {
+    pub links: Arc<Links>,
+    /// The inputs for the machine.
+    pub arrivals: mpsc::UnboundedReceiver<Arrival>,
+    /// The peers whose streams need a task.
+    pub dials: mpsc::UnboundedReceiver<NodeId>,
+}
+
 #[derive(Default)]
 pub(crate) struct State {
     /// The queues of the peers that have a task which dials them.
@@ -162,8 +171,8 @@ fn version_of(envelope: Option<Envelope>) -> u32 {
 }
 
 impl Links {
-    /// Returns the links, the inputs for the machine, and the peers whose streams need a task.
-    pub(crate) fn new(
+    /// Makes the links and their channels. The caller starts the tasks that serve the sockets.
+    pub(crate) fn open(
         me: NodeId,
         life: Life,
         cipher: Cipher,
@@ -172,7 +181,7 @@ impl Links {
         style: Style,
         gate: Option<Gate>,
         state: State,
-    ) -> (Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>) {
+    ) -> OpenedLinks {
         let (arrivals, arrived) = mpsc::unbounded_channel();
         let (dials, dialed) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(QUEUE_BYTES_MAX));
@@ -180,7 +189,7 @@ impl Links {
         let monitor = Monitor::default();
         let links =
             Links { me, life, listen, cipher, monitor, style, gate, socket, arrivals, room, dials, state };
-        (Arc::new(links), arrived, dialed)
+        OpenedLinks { links: Arc::new(links), arrivals: arrived, dials: dialed }
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
