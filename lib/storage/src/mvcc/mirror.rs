@@ -31,10 +31,17 @@ impl<K: Kv> Store<K> {
     /// Adds the next changes of the base. After an error it has added none of them.
     pub fn add_base(&mut self, changes: &[KeyChange]) -> Result<(), StoreError> {
         let mut created_or_deleted = Vec::new();
+        let bytes_before = self.overlay.sum_bytes;
         self.overlay.begin_with_undo_log();
         for change in changes {
             if let Err(error) = self.add_to_base(change, &mut created_or_deleted) {
                 self.overlay.rollback();
+                // A rollback does nothing if the undo log was dropped on the way.
+                let found = self.overlay.sum_bytes;
+                assert_eq!(
+                    found, bytes_before,
+                    "expected the quota's sum {bytes_before} after a refused base, found {found}"
+                );
                 return Err(error);
             }
         }

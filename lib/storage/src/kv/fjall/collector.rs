@@ -312,6 +312,16 @@ impl Collector {
     /// Flushes the next entries again that `moving` chooses. Returns whether it has reached the
     /// end.
     fn move_values(&self, state: &EngineState, cursor: &mut Cursor, moving: Moving) -> Result<bool, KvError> {
+        // Only a scan chooses victims, and a conversion comes before the first scan of its round.
+        // `check_room` relies on that when it chooses the reserve.
+        let victims = self.victims.len();
+        match moving {
+            Moving::OutOfVictims => assert!(victims > 0, "expected victims for a move, found none"),
+            Moving::LargeValuesToo => {
+                assert_eq!(victims, 0, "expected no victims in a conversion, found {victims}");
+            }
+        }
+
         let tables = state.tables();
         if tables.bytes() > 0 {
             self.check_room(&tables)?;
