@@ -11,6 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use synod_check::generate::Random;
 use synod_storage::{
     kv::{FjallKv, FjallOptions, Span},
     mvcc::*,
@@ -27,7 +28,7 @@ fn main() -> Result<(), StoreError> {
     let given = arguments.next().map(PathBuf::from);
     let temporary = tempfile::tempdir().map_err(|error| StoreError::Engine(error.to_string()))?;
     let directory = given.as_deref().unwrap_or(temporary.path());
-    let mut random = Random(42);
+    let mut random = Random::new(42);
 
     let mut store = timed("open empty", 1, || open(directory))?;
     timed("put new keys", keys, || put_all(&mut store, (0..keys).map(shuffled)))?;
@@ -154,16 +155,5 @@ fn memory(when: &str) {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     for line in status.lines().filter(|line| line.starts_with("VmRSS") || line.starts_with("VmHWM")) {
         println!("{when:<44} {line}");
-    }
-}
-
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % bound
     }
 }

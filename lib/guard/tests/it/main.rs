@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use synod_guard::Meeting::{Accepted, Outdated, TookOver};
 use synod_guard::{Conflict, Greeting, Guard, Ledger, Meeting, Options, Refusal, Start};
 use synod_machine::NodeId;
+use synod_sim::Stream;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -201,13 +202,12 @@ fn one_of_several_replacements_remains_in_any_order_of_greetings() {
         let [one, two, _lost] = group(&taking_over());
         let (mut peers, count) = ([one, two], 2 + seed as usize % 3);
         let mut running: Vec<_> = (0..count).map(|_| Node::new(N3, &taking_over(), 0, 200)).collect();
-        let mut state = seed;
+        let mut random = Stream::named(seed, "greetings");
         for _ in 0..400 {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let (index, peer) =
-                ((state >> 33) as usize % running.len(), &mut peers[(state >> 62) as usize % 2]);
+            let index = random.below(running.len() as u64) as usize;
+            let peer = &mut peers[random.below(2) as usize];
             let node = &mut running[index];
-            if state >> 63 == 0 {
+            if random.below(2) == 0 {
                 peer.take(N3, &node.guard.greeting(peer.id)).unwrap();
             } else if node.take(peer.id, &peer.guard.greeting(N3)).is_err() {
                 running.remove(index);

@@ -1,26 +1,25 @@
 //! Requests, random numbers, and steps of a store that several tests use.
 
 use bytes::Bytes;
+use synod_check::generate;
 use synod_storage::{
     kv::{Batch, Kv, MemoryKv, Reader, Space, Span},
     mvcc::*,
 };
 
-/// Numbers that a seed determines (splitmix64).
+/// Numbers and bytes that a seed determines.
 #[derive(Clone, Debug)]
-pub struct Random(pub u64);
+pub struct Random(generate::Random);
 
 impl Random {
-    fn draw(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+    pub fn new(seed: u64) -> Self {
+        Self(generate::Random::new(seed))
     }
 
+    /// Takes a remainder, unlike the generator's own `below`. Tests with fixed seeds rely on the
+    /// cases that this draws.
     pub fn below(&mut self, end: u64) -> u64 {
-        self.draw() % end
+        self.0.bits() % end
     }
 
     pub fn one_in(&mut self, chances: u64) -> bool {
@@ -29,14 +28,14 @@ impl Random {
 
     /// This many random bytes, which cannot be compressed.
     pub fn bytes(&mut self, count: u64) -> Bytes {
-        let words: Vec<_> = (0..count.div_ceil(8)).map(|_| self.draw().to_le_bytes()).collect();
+        let words: Vec<_> = (0..count.div_ceil(8)).map(|_| self.0.bits().to_le_bytes()).collect();
         Bytes::from(words.into_flattened()).slice(..count as usize)
     }
 
     /// Bytes that can be compressed to a half, and that differ from those of other calls only in
     /// their beginning and their length.
     pub fn similar_bytes(&mut self, count: u64) -> Bytes {
-        let pieces = Random(0).bytes(count);
+        let pieces = Random::new(0).bytes(count);
         let common = pieces.chunks(50).flat_map(|piece| piece.repeat(2));
         self.bytes(16).into_iter().chain(common).take(count as usize).collect()
     }

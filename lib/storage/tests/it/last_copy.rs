@@ -115,7 +115,7 @@ fn assert_same(damaged: &Store<MemoryKv>, sound: &Store<MemoryKv>, since: Revisi
 
 /// Returns how many of 40 operations the damaged store has applied again.
 fn replay(seed: u64, has_record: bool) -> usize {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let mut sound = Store::open(MemoryKv::new()).unwrap();
     // In every second run, range tombstones stay for some time.
     let sweep_period = if seed.is_multiple_of(2) { 1 } else { 20 };

@@ -140,7 +140,7 @@ fn key(number: u64) -> Bytes {
 }
 
 fn value(number: u64, bytes: u64) -> Bytes {
-    Random(number).bytes(bytes)
+    Random::new(number).bytes(bytes)
 }
 
 fn delete(key: Bytes) -> Operation {
@@ -236,7 +236,7 @@ fn a_deletion_that_is_under_way_ends_as_at_a_sound_store() {
     repair_without_peer(&mut store);
     sweep(&mut store, 100);
     sweep(&mut sound, 100);
-    assert!(compare(&store.view(), &sound.view(), &mut Random(1)));
+    assert!(compare(&store.view(), &sound.view(), &mut Random::new(1)));
 }
 
 #[test]
@@ -493,7 +493,7 @@ fn wait_for_errors<T, K: Kv>(
     harm: fn(&mut T, &mut Random),
     end_errors: fn(&mut T),
 ) {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let mut sound = open(MemoryKv::new());
     sound.hold_sweep("test", Some(0));
     for index in 1..150 {
@@ -574,7 +574,7 @@ fn the_same_holds_for_any_block() {
 fn nothing_that_was_written_since_is_undone() {
     const KEYS: u64 = 40;
     for seed in runs(6) {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut member = Member::new();
         // The value and the lease of each key.
         let mut model: BTreeMap<Bytes, (Bytes, LeaseId)> = BTreeMap::new();

@@ -143,7 +143,7 @@ fn run<K: Kv>(
     scrub: impl Fn(&K),
     restart: impl Fn(K) -> K,
 ) -> u64 {
-    let (mut random, mut log, mut restored) = (Random(seed), Vec::<Operation>::new(), 0);
+    let (mut random, mut log, mut restored) = (Random::new(seed), Vec::<Operation>::new(), 0);
     let (mut store, mut sound, mut peer) = (open(engine), open(MemoryKv::new()), open(MemoryKv::new()));
     sound.hold_sweep("test", Some(0));
     for index in 0..entries {
@@ -302,7 +302,7 @@ fn a_store_on_disk_is_repaired() {
 // Guarantee (damage): One flipped bit in a block of a table is corrected without another copy.
 #[test]
 fn a_flipped_bit_in_a_table_is_corrected_in_place() {
-    let (directory, mut random) = (quick_directory(), Random(1));
+    let (directory, mut random) = (quick_directory(), Random::new(1));
     let mut store = open(open_on_disk(directory.path()));
     for key in 0..100 {
         apply(&mut store, &Operation::Put(put(format!("k{key}"), random.bytes(100))));
@@ -340,7 +340,7 @@ pub fn apply_alone(store: &mut Store<MemoryKv>, operation: &Operation) -> Applie
 #[test]
 fn the_only_copy_goes_on_and_can_be_salvaged() {
     for seed in runs(150) {
-        let (mut random, mut store) = (Random(seed), open(MemoryKv::new()));
+        let (mut random, mut store) = (Random::new(seed), open(MemoryKv::new()));
         for _ in 0..100 {
             let operation = operation(&mut random, store.revision(), 8);
             apply_alone(&mut store, &operation);

@@ -73,7 +73,7 @@ fn puts(keys: &[&'static str]) -> Operation {
 fn a_current_copy_repairs_all_keys() {
     let mut restored = 0;
     for seed in runs(150) {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let [mut store, mut sound] = [(); 2].map(|()| open(MemoryKv::new()));
         sound.hold_sweep("test", Some(0));
         for index in 0..120 {
@@ -106,7 +106,7 @@ fn a_current_copy_repairs_all_keys() {
 fn an_older_copy_gives_no_wrong_key() {
     let mut restored = 0;
     for seed in runs(600) {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let [mut store, mut sound, mut copy] = [(); 3].map(|()| open(MemoryKv::new()));
         let copied = 60 - random.below(20);
         for index in 0..80 {

@@ -154,7 +154,7 @@ fn a_peer_needs_only_the_history_of_the_gap() {
 
 /// A store whose hold rises now and then, and is damaged between the entries of a random log.
 fn run_with_a_hold(seed: u64) -> u64 {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let mut store = open(MemoryKv::new());
     let mut peer = open(MemoryKv::new());
     let mut held = 0;

@@ -84,7 +84,7 @@ fn rewritten_store(cache_bytes: u64) -> (TempDir, Store<FjallKv>) {
 fn rewrite(store: &mut Store<FjallKv>) {
     for key in 0..LOOKUPS {
         let index = store.applied_index() + 1;
-        let put = Operation::Put(put(format!("k{key}"), Random(index).bytes(VALUE_BYTES.into())));
+        let put = Operation::Put(put(format!("k{key}"), Random::new(index).bytes(VALUE_BYTES.into())));
         store.apply_parts(index, &put, None, &[Span::ALL], Events::Skip).unwrap();
     }
     store.flush().unwrap();
@@ -107,7 +107,7 @@ fn a_superseded_value_is_written_again_if_its_file_is_found_damaged() {
     let directory = quick_directory();
     let open =
         || Store::open(FjallKv::open_without_threads(directory.path(), FjallOptions::default()).unwrap());
-    let (mut store, value) = (open().unwrap(), Random(1).bytes(VALUE_BYTES.into()));
+    let (mut store, value) = (open().unwrap(), Random::new(1).bytes(VALUE_BYTES.into()));
     store.engine().views().separate_values().unwrap();
     apply(&mut store, &Operation::Put(put("k", value.clone())));
     store.persist().unwrap();

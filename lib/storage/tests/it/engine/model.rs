@@ -106,7 +106,7 @@ fn with_few_keys_a_tombstone<K: Kv>(mut store: Store<K>) -> Store<K> {
 
 impl Case {
     fn new(seed: u64) -> Self {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let directory = tempfile::tempdir().expect("a directory");
         let layer_bytes = [1 << 10, 8 << 10, 64 << 10][random.below(3) as usize];
         let options = FjallOptions { layer_bytes, cache_bytes: 1 << 20 };

@@ -32,7 +32,7 @@ impl OnDisk {
         if separates_values {
             engine.views().separate_values().unwrap();
         }
-        Self { store: Store::open(engine).unwrap(), random: Random(1), directory }
+        Self { store: Store::open(engine).unwrap(), random: Random::new(1), directory }
     }
 
     fn apply(&mut self, operation: &Operation) {
@@ -125,7 +125,7 @@ fn large_values_between_small_ones_are_not_overlooked() {
         let options = FjallOptions { layer_bytes: 1 << 20, ..FjallOptions::default() };
         let engine = FjallKv::open_without_threads(directory.path(), options).unwrap();
         engine.views().separate_values().unwrap();
-        let mut on_disk = OnDisk { store: Store::open(engine).unwrap(), random: Random(1), directory };
+        let mut on_disk = OnDisk { store: Store::open(engine).unwrap(), random: Random::new(1), directory };
         (0..400).for_each(|key| on_disk.put(key, sizes[key as usize % 2]));
         on_disk.store.persist().unwrap();
         on_disk.empty();

@@ -66,7 +66,7 @@ fn value_bytes(directory: &Path) -> u64 {
 // life.
 #[test]
 fn each_version_is_written_once_and_stays_out_of_the_tables() {
-    let (directory, mut random) = (quick_directory(), Random(1));
+    let (directory, mut random) = (quick_directory(), Random::new(1));
     let mut store = open_separated(directory.path());
     // The first versions move to `Past`. The others are in `Log` and in `Current`.
     for versions in 1..=3 {
@@ -84,7 +84,7 @@ fn each_version_is_written_once_and_stays_out_of_the_tables() {
 #[test]
 fn a_short_version_is_written_again_only_when_it_moves_from_the_cache_to_the_past() {
     for (cache_bytes, copies) in [(1 << 20, [1, 3, 4]), (0, [1, 2, 3])] {
-        let (directory, mut random) = (quick_directory(), Random(9));
+        let (directory, mut random) = (quick_directory(), Random::new(9));
         let mut store = open_separated(directory.path());
         store.set_version_cache_bytes(cache_bytes);
         for copies in copies {
@@ -96,7 +96,7 @@ fn a_short_version_is_written_again_only_when_it_moves_from_the_cache_to_the_pas
 
 #[test]
 fn many_copies_for_the_past_get_a_file_that_goes_with_their_compaction() {
-    let (directory, mut random) = (quick_directory(), Random(9));
+    let (directory, mut random) = (quick_directory(), Random::new(9));
     let mut store = open_separated(directory.path());
     (0..2).for_each(|_| overwrite(&mut store, || random.bytes(LEASE_BYTES)));
     let [_, newest, past] = &value_files(directory.path())[..] else { panic!("expected three files") };
@@ -117,7 +117,7 @@ fn a_failed_flush_leaves_neither_of_its_value_files() {
     if !is_own_process() {
         return;
     }
-    let (directory, mut random) = (quick_directory(), Random(9));
+    let (directory, mut random) = (quick_directory(), Random::new(9));
     let mut store = open_separated(directory.path());
     overwrite(&mut store, || random.bytes(LEASE_BYTES));
     for key in 0..3 * KEYS {
@@ -141,7 +141,7 @@ fn a_failed_flush_leaves_neither_of_its_value_files() {
 fn a_scrub_of_many_values_reads_each_pointer_only_a_few_times() {
     const VALUES: u64 = 4_000;
     const BYTES: u64 = 400;
-    let (directory, mut random) = (quick_directory(), Random(11));
+    let (directory, mut random) = (quick_directory(), Random::new(11));
     let open = |layer_bytes| {
         let options = FjallOptions { layer_bytes, ..FjallOptions::default() };
         Store::open(FjallKv::open_without_threads(directory.path(), options).unwrap()).unwrap()
@@ -171,7 +171,7 @@ fn a_scrub_of_many_values_reads_each_pointer_only_a_few_times() {
 #[test]
 fn a_large_store_with_memory_to_spare_flushes_less_often() {
     for (pinned_bytes, large_values, is_flushed) in [(1 << 20, 6, false), (0, 6, true), (1 << 20, 1, true)] {
-        let (directory, mut random) = (quick_directory(), Random(12));
+        let (directory, mut random) = (quick_directory(), Random::new(12));
         let mut store = open_separated(directory.path());
         store.engine().views().set_limits(pinned_bytes, 0);
         (0..large_values).for_each(|_| overwrite(&mut store, || random.bytes(VALUE_BYTES)));
@@ -189,7 +189,7 @@ fn a_large_store_with_memory_to_spare_flushes_less_often() {
 // Guarantee (store): A value is read from the place that it has now, whatever was read before.
 #[test]
 fn the_head_that_was_read_last_does_not_outlive_its_entry() {
-    let (directory, mut random) = (quick_directory(), Random(10));
+    let (directory, mut random) = (quick_directory(), Random::new(10));
     let mut store = open_separated(directory.path());
     overwrite(&mut store, || random.bytes(VALUE_BYTES));
     let newest = |store: &Store<FjallKv>, key| store.engine().snapshot().get(Space::Current, key);
@@ -227,7 +227,7 @@ fn a_short_value_that_looks_like_a_pointer_stays_a_value() {
 // Guarantee (store): Large values are compressed where that saves space.
 #[test]
 fn repetitive_values_are_compressed() {
-    let (directory, mut random) = (quick_directory(), Random(2));
+    let (directory, mut random) = (quick_directory(), Random::new(2));
     let mut store = open_separated(directory.path());
     let value = Bytes::from(random.bytes(VALUE_BYTES / 10).repeat(10));
     overwrite(&mut store, || value.clone());
@@ -241,7 +241,7 @@ fn repetitive_values_are_compressed() {
 // others.
 #[test]
 fn similar_values_take_little_more_space_than_their_differences() {
-    let (directory, mut random) = (quick_directory(), Random(7));
+    let (directory, mut random) = (quick_directory(), Random::new(7));
     let options = FjallOptions { layer_bytes: 8 << 20, cache_bytes: 1 << 20 };
     let open = || Store::open(FjallKv::open_without_threads(directory.path(), options.clone()).unwrap());
     let mut store = open().unwrap();
@@ -277,7 +277,7 @@ fn similar_values_take_little_more_space_than_their_differences() {
 fn merges_of_small_tables_rewrite_little() {
     const SMALL_KEYS: u64 = 3_000;
     const FLUSHES: u64 = 160;
-    let (directory, mut random) = (quick_directory(), Random(8));
+    let (directory, mut random) = (quick_directory(), Random::new(8));
     let mut store = open_separated(directory.path());
     let put = |store: &mut Store<FjallKv>, key: u64, value| {
         apply(store, &Operation::Put(common::put(format!("k{key:04}"), value))).outcome.unwrap();
@@ -309,7 +309,7 @@ fn merges_of_small_tables_rewrite_little() {
 // Guarantee (store): Lists without values, counts and compactions read no large value.
 #[test]
 fn what_needs_no_values_works_while_their_files_are_garbled() {
-    let (directory, mut random) = (quick_directory(), Random(3));
+    let (directory, mut random) = (quick_directory(), Random::new(3));
     let mut store = open_separated(directory.path());
     (0..2).for_each(|_| overwrite(&mut store, || random.bytes(VALUE_BYTES)));
     drop(store);
@@ -331,7 +331,7 @@ fn what_needs_no_values_works_while_their_files_are_garbled() {
 // fails, and names the file.
 #[test]
 fn a_missing_or_short_value_file_costs_only_its_values_and_a_leftover_is_removed() {
-    let (directory, mut random) = (quick_directory(), Random(4));
+    let (directory, mut random) = (quick_directory(), Random::new(4));
     overwrite(&mut open_separated(directory.path()), || random.bytes(VALUE_BYTES));
     let files = value_files(directory.path());
     let (file, whole) = (&files[0], fs::read(&files[0]).unwrap());
@@ -365,7 +365,7 @@ fn convert(store: &Store<FjallKv>, mut after: impl FnMut()) {
 // start completes it.
 #[test]
 fn a_crash_at_each_step_of_the_conversion_loses_nothing() {
-    let (directory, mut random) = (quick_directory(), Random(5));
+    let (directory, mut random) = (quick_directory(), Random::new(5));
     let mut store = open(directory.path());
     overwrite(&mut store, || random.bytes(VALUE_BYTES));
     compact(&mut store);
@@ -402,7 +402,7 @@ fn a_conversion_goes_on_after_a_failure_at_any_step() {
     if !is_own_process() {
         return;
     }
-    let (mut random, mut failures) = (Random(6), 0);
+    let (mut random, mut failures) = (Random::new(6), 0);
     for failing_step in 0..12 {
         let directory = quick_directory();
         let mut store = open(directory.path());
@@ -425,7 +425,7 @@ fn a_conversion_goes_on_after_a_failure_at_any_step() {
 // Guarantee (store): A conversion does not begin on a disk that it could fill.
 #[test]
 fn a_conversion_without_room_is_refused_and_changes_nothing() {
-    let (directory, mut random) = (quick_directory(), Random(7));
+    let (directory, mut random) = (quick_directory(), Random::new(7));
     let mut store = open(directory.path());
     overwrite(&mut store, || random.bytes(VALUE_BYTES));
     let expected = store.view().hash();

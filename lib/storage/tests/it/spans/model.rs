@@ -178,7 +178,7 @@ struct World<K> {
 
 impl<K: Kv> World<K> {
     fn new(seed: u64, engines: Vec<K>) -> Self {
-        let (mut random, mut whole) = (Random(seed), open(MemoryKv::new()));
+        let (mut random, mut whole) = (Random::new(seed), open(MemoryKv::new()));
         whole.hold_sweep("model", Some(0));
         let spans = division(&mut random);
         let members = engines.into_iter().map(|engine| Member::open(engine, spans.len())).collect();

@@ -25,7 +25,7 @@ fn set_revisions(txn: &mut TxnResponse, to: Revision) {
 #[test]
 fn parts_give_the_answers_and_events_of_the_whole_operation() {
     for seed in 0..150 {
-        let random = &mut Random(seed);
+        let random = &mut Random::new(seed);
         let open = || Store::open(MemoryKv::new()).unwrap();
         let spans = division(random);
         let (mut whole, mut stores) = (open(), vec![open(); spans.len()]);

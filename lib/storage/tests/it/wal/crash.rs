@@ -118,7 +118,7 @@ impl Life {
             Step::PowerLoss(seed) => {
                 self.unsynced_losses += u32::from(self.durable_to < self.next());
                 self.log = None;
-                let mut random = Random(seed);
+                let mut random = Random::new(seed);
                 self.disk.crash(|| random.below(16) <= seed >> 60);
                 self.reopen();
             }
