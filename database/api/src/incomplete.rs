@@ -39,7 +39,7 @@ impl LeftOut {
         self.parts.iter().map(String::as_str).filter(|part| !part.starts_with(HISTORY)).collect()
     }
 
-    /// The message of the error.
+    /// The text of an error that lists the parts, one on a line. [`LeftOut::of_error`] reads it.
     pub fn error_message(&self) -> String {
         format!("{LACKS_KEYS}\n{}", self.parts.join("\n"))
     }

@@ -22,7 +22,7 @@ pub struct ListResponse {
     /// The header, without a revision.
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    /// All members.
+    /// Voters, learners and observers alike.
     #[prost(message, repeated, tag = "2")]
     pub members: Vec<Member>,
     /// The ids of the members that have no vote and are no learners.
@@ -33,7 +33,7 @@ pub struct ListResponse {
 crate::rpcs::client::client!(
     /// The client of the extension.
     ObserversClient {
-        /// Lists the members.
+        /// Lists the members, and says which of them are observers.
         MemberList Unary member_list(ListRequest) -> ListResponse;
     }
 );

@@ -59,7 +59,7 @@ pub struct FullSummaryResponse {
     /// The format level that a program needs to read its log and its store.
     #[prost(uint32, optional, tag = "1020")]
     pub cluster_format_level: Option<u32>,
-    /// The end of its log.
+    /// The term and the index of the last entry in its log.
     #[prost(message, optional, tag = "1021")]
     pub log_end: Option<LogEnd>,
     /// The id of the member to start with `--force-new-cluster`, if those that this one does not

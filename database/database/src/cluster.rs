@@ -29,7 +29,7 @@ use crate::codec::{record, variants};
 /// member and at the id 0.
 const ALARMS_MAX: usize = 256;
 
-/// The kind of an alarm.
+/// The trouble that an alarm reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum AlarmKind {

@@ -33,7 +33,7 @@ use synod_storage::mvcc::LeaseId;
 /// allow more either.
 pub const LEASE_SECONDS_MAX: i64 = 9_000_000_000;
 
-/// The time of a lease.
+/// How long a lease was granted for, and how much of that is left.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LeaseTime {
     /// Its full time to live.

@@ -21,7 +21,7 @@ pub enum Query {
     Members,
     /// Every lease.
     Leases,
-    /// The keys of one lease.
+    /// The keys that are attached to this lease, and are deleted when it ends.
     LeaseKeys(LeaseId),
     /// Only the current revision.
     Revision,

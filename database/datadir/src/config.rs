@@ -107,7 +107,7 @@ impl MemberConfig {
 pub struct PeerMember {
     /// Never 0.
     pub id: u64,
-    /// Its name.
+    /// The name that the operator has given it.
     pub name: String,
     /// Its advertised peer URLs.
     pub urls: Vec<String>,
@@ -133,7 +133,7 @@ pub enum StartError {
     /// The directory cannot be used.
     #[error("data directory {}: {source}", path.display())]
     Directory {
-        /// The path.
+        /// The data directory that was to be opened.
         path: PathBuf,
         /// The cause.
         source: io::Error,
@@ -141,7 +141,7 @@ pub enum StartError {
     /// The directory belongs to another member.
     #[error("data directory {} belongs to {found}, this member is {expected}; use another directory, or the flags it was created with", path.display())]
     Foreign {
-        /// The path.
+        /// The data directory that names another owner.
         path: PathBuf,
         /// The directory's owner.
         found: String,
@@ -154,7 +154,7 @@ pub enum StartError {
         path.display()
     )]
     Removed {
-        /// The path.
+        /// The data directory of the removed member.
         path: PathBuf,
     },
     /// The directory's identity file is damaged.

@@ -38,11 +38,11 @@ const DAMAGED: &str =
 pub struct Membership {
     /// The log entry that has set these members; 0 for the first members.
     pub index: u64,
-    /// The cluster.
+    /// The id of the cluster that this directory belongs to.
     pub cluster_id: u64,
     /// The member that has this directory; one of the members, unless it was removed.
     pub member_id: u64,
-    /// All members.
+    /// The members as of the entry at `index`, with or without a vote.
     pub members: Vec<KnownMember>,
     /// The ids of the first members, which voted before the log had any configuration.
     pub founders: Vec<u64>,
@@ -54,7 +54,7 @@ pub struct Membership {
 pub struct KnownMember {
     /// Never 0.
     pub id: u64,
-    /// Its name.
+    /// The name that the operator has given it, as far as this member knows it.
     pub name: String,
     /// Where other members reach it.
     pub peer_urls: Vec<String>,

@@ -19,7 +19,7 @@ pub enum RestoreError {
     /// A file or directory cannot be used.
     #[error("{}: {source}", path.display())]
     File {
-        /// The path.
+        /// The file or directory at which the operation failed.
         path: PathBuf,
         /// The cause.
         source: io::Error,
@@ -28,7 +28,7 @@ pub enum RestoreError {
     #[error("{}: {found}; expected a snapshot that `synod snapshot save` or `etcdctl snapshot save` took, or the \
              `member/snap/db` of an etcd that was stopped", path.display())]
     NoCopy {
-        /// The path.
+        /// The file that was given as a snapshot.
         path: PathBuf,
         /// The defect.
         found: String,

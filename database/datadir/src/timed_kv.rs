@@ -13,7 +13,7 @@ use synod_storage::mvcc::View;
 
 /// The storage engine of the replica.
 pub type Engine = TimedKv;
-/// A view of its store.
+/// The replica's store as of one moment. Later changes do not show in it.
 pub type StoreView = View<<Engine as Kv>::Snapshot>;
 
 /// The engine with a stopwatch: it tells `on_commit` how long each commit took to become durable.

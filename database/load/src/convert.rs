@@ -1,6 +1,6 @@
 //! Converts between the API's messages and the *model*: the requests and answers of `synod-check`.
 //!
-//! The same request is recorded and sent, so a history always matches what the server received.
+//! One request is both recorded and sent, so a history always matches what the server received.
 
 use bytes::{BufMut, Bytes};
 use prost::Message;

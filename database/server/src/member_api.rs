@@ -742,7 +742,7 @@ pub struct Alarm {
     pub kind: AlarmKind,
 }
 
-/// The kinds of alarms.
+/// The trouble that an alarm reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AlarmKind {
     /// The space quota is used up.
@@ -751,7 +751,7 @@ pub enum AlarmKind {
     Corrupt,
 }
 
-/// The format of a snapshot.
+/// Which kind of file a snapshot is, and so which tools can restore it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SnapshotFormat {
     /// etcd's format, which its own tools restore.

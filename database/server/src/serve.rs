@@ -20,7 +20,7 @@ use crate::metrics::Metrics;
 
 /// The configuration of a member and its client port.
 pub struct ServeOptions {
-    /// The member.
+    /// What the member needs apart from its client port.
     pub member: MemberConfig,
     /// The addresses for clients, each with its TLS configuration.
     pub clients: Vec<(SocketAddr, Option<Arc<Reloadable<ServerConfig>>>)>,

@@ -71,9 +71,9 @@ pub enum TlsError {
     File {
         /// The purpose of the file.
         role: Role,
-        /// The file.
+        /// The file that could not be used.
         path: PathBuf,
-        /// The problem.
+        /// What is wrong with the file, in words for the operator.
         problem: String,
     },
     /// Clients need certificates, but there is no authority for them.
@@ -84,11 +84,11 @@ pub enum TlsError {
     /// The certificate and the key do not match.
     #[error("the certificate in {} and the key in {} cannot be used: {problem}", cert_file.display(), key_file.display())]
     Identity {
-        /// The certificate.
+        /// The file that has the certificate.
         cert_file: PathBuf,
-        /// The key.
+        /// The file that has the private key.
         key_file: PathBuf,
-        /// The problem.
+        /// Why the two cannot be used together, in words for the operator.
         problem: String,
     },
 }

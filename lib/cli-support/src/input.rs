@@ -10,7 +10,7 @@ pub fn read_file(path: &Path, what: &str, bytes_max: u64) -> io::Result<Vec<u8>>
     read_rest(&File::open(path)?, Vec::new(), what, bytes_max)
 }
 
-/// The same for a file whose first `bytes` have been read already.
+/// As [`read_file`], for an open file whose first `bytes` have been read already.
 pub fn read_rest(file: &File, mut bytes: Vec<u8>, what: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
     // Pipes and devices do not know their size.
     let size = file.metadata()?.len();

@@ -884,7 +884,7 @@ pub struct FullStatusResponse {
     /// The member's problems, if any.
     #[prost(string, repeated, tag = "8")]
     pub errors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The same, since dead data does not count.
+    /// Equal to `dbSize`, since the quota counts no dead data.
     #[prost(int64, tag = "9")]
     pub db_size_in_use: i64,
     #[prost(bool, tag = "10")]

@@ -121,8 +121,8 @@ rpcs! {
         /// The shard map, and this member's own figures for each shard. Ask every member for the
         /// whole picture.
         ShardsList = "List", Unary list(ListRequest) -> ListResponse [];
-        /// The same from this member's own state, without keys, zones and figures. Any client may
-        /// call it.
+        /// The shard map from this member's own state, without keys, zones and figures. Any client
+        /// may call it.
         ShardsReplicas = "Replicas", Unary replicas(ReplicasRequest) -> ListResponse [];
         /// Finds the keys that cut a range into pieces of about equal size. This member must hold
         /// the range.

@@ -39,7 +39,7 @@ pub struct TrafficResponse {
     /// Rows with a key and a client.
     #[prost(message, repeated, tag = "2")]
     pub keys: ::prost::alloc::vec::Vec<Row>,
-    /// The same by client alone, which is more exact.
+    /// Rows with a client and no key, which are more exact than those in `keys`.
     #[prost(message, repeated, tag = "3")]
     pub clients: ::prost::alloc::vec::Vec<Row>,
     /// The calls per second for all keys in each step, the newest first.

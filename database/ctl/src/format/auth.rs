@@ -17,7 +17,7 @@ pub fn shown_range(key: &[u8], end: &[u8]) -> Vec<u8> {
     if end == OPEN { [b"[", key, b", <open ended>"].concat() } else { [b"[", key, b", ", end, b")"].concat() }
 }
 
-/// The roles of a user.
+/// The answer to `user get`, with the user's name, which the response lacks.
 #[derive(Debug)]
 pub struct UserRoles<'a> {
     pub name: &'a str,
@@ -59,7 +59,7 @@ impl Answer for AuthRoleListResponse {
     }
 }
 
-/// The permissions of a role.
+/// The answer to `role get`, with the role's name, which the response lacks.
 #[derive(Debug)]
 pub struct RolePermissions<'a> {
     pub role: &'a str,

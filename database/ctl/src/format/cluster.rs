@@ -255,7 +255,7 @@ fn status_json(status: &FullStatusResponse) -> Object {
         .object("downgradeInfo", downgrade)
 }
 
-/// The health of an endpoint.
+/// The outcome of `endpoint health` for one endpoint.
 #[derive(Debug)]
 pub struct EndpointHealth {
     pub endpoint: String,

@@ -41,32 +41,32 @@ pub enum UserChange {
     },
     /// Add a user without roles.
     AddUser {
-        /// The name.
+        /// It must not be empty, and no user may have it yet.
         name: String,
         /// The hash of the password; `None` for a user who cannot have one.
         password: Option<Bytes>,
     },
-    /// Delete a user.
+    /// Delete the user of this name. [`ROOT`] must stay while authentication is enabled.
     DeleteUser(String),
-    /// Change a user's password.
+    /// Replace the password of a user who exists, and end the logins with the old one.
     ChangePassword {
-        /// The user.
+        /// The user whose password is replaced.
         name: String,
         /// The hash of the password. A user who cannot have one stays without.
         password: Bytes,
     },
     /// Give a user a role.
     GrantRole {
-        /// The user.
+        /// The name of a user who exists.
         user: String,
-        /// The role.
+        /// The name of a role that exists, or [`ROOT`], which need not have been added.
         role: String,
     },
     /// Take a role from a user.
     RevokeRole {
-        /// The user.
+        /// The name of a user who exists. [`ROOT`] keeps that role while authentication is enabled.
         user: String,
-        /// The role.
+        /// The name of a role that this user has.
         role: String,
     },
     /// Add a role without permissions.
@@ -75,16 +75,16 @@ pub enum UserChange {
     DeleteRole(String),
     /// Give a role a permission, or change its permission for exactly that range.
     GrantPermission {
-        /// The role.
+        /// The name of a role that exists.
         role: String,
-        /// The keys.
+        /// It needs a first key, and must not be empty.
         range: KeyRange,
-        /// The kind of access.
+        /// It replaces an earlier access to exactly this range.
         access: Access,
     },
     /// Take a permission from a role.
     RevokePermission {
-        /// The role.
+        /// The name of a role that has a permission for `range`.
         role: String,
         /// The range, as it was granted.
         range: KeyRange,

@@ -64,9 +64,9 @@ pub enum Caller {
     Member,
     /// A client that has not authenticated.
     Nobody,
-    /// A user.
+    /// A client that has authenticated.
     User {
-        /// The name.
+        /// The user as whom it has authenticated.
         name: String,
         /// [`AuthVersion::revision`] at the time when the user authenticated.
         revision: u64,
@@ -158,7 +158,7 @@ struct Allowed {
 pub struct Login {
     /// The token that the client sends.
     pub token: Bytes,
-    /// The user.
+    /// The name of the user for whom the token stands.
     pub user: String,
     /// The revision at the login.
     pub revision: u64,

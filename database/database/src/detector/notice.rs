@@ -35,7 +35,7 @@ pub enum Notice {
     },
     /// A peer's clock differs by more than a second.
     ClockOffset {
-        /// The peer.
+        /// The member whose clock was compared with this node's.
         peer: NodeId,
         /// How far its clock is ahead.
         offset: Offset,
@@ -52,7 +52,7 @@ pub enum Notice {
 pub enum Cause {
     /// The leader has sent nothing.
     Silence {
-        /// The leader.
+        /// The member that this node followed until the silence.
         leader: NodeId,
         /// The time since its last message.
         silence: Duration,
@@ -61,12 +61,12 @@ pub enum Cause {
     },
     /// The connection to the leader has closed.
     Disconnected {
-        /// The leader.
+        /// The member that this node followed, at the other end of that connection.
         leader: NodeId,
     },
     /// The leader hands over.
     Asked {
-        /// The leader.
+        /// The member that has asked this node to stand at once.
         leader: NodeId,
     },
     /// The node has started, or has lost its majority as the leader.

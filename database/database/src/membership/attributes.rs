@@ -16,7 +16,7 @@ pub struct Attributes {
     /// The id of its data directory, by which peers notice that the member was started on another
     /// one.
     pub home: u64,
-    /// Its name.
+    /// The name that the operator has given it, as lists of members show it.
     pub name: String,
     /// Its client URLs, at most [`CLIENT_URLS_MAX`].
     pub client_urls: Vec<String>,

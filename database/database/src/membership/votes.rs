@@ -60,7 +60,7 @@ pub enum VoteChange {
         /// The [`VOTERS_MAX`] members that keep their votes.
         voters: BTreeSet<NodeId>,
     },
-    /// Moves one vote.
+    /// Takes the vote from one member, gives a vote to another, or does both.
     Move {
         /// The version of the list that the leader saw. At any other version the move has no
         /// effect.

@@ -191,7 +191,7 @@ impl Proofs {
     }
 }
 
-/// The state of a move.
+/// What all members agree on about a move. Only entries of the log change it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MoveState {
     /// It decides which cluster makes the changes.

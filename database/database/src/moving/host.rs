@@ -305,7 +305,7 @@ pub struct Snapshot<H> {
     pub compacted: Revision,
     /// The size of its file.
     pub bytes: u64,
-    /// Its users.
+    /// The users and roles in it, as the changes that make them.
     pub users: Users,
     /// Its leases, with their seconds to live.
     pub leases: BTreeMap<LeaseId, i64>,
@@ -316,11 +316,11 @@ pub struct Snapshot<H> {
 /// The state of a member of the source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SourceStatus {
-    /// The id of its cluster.
+    /// The id of the cluster that the answering member belongs to.
     pub cluster_id: u64,
-    /// Its term.
+    /// The term of the source's Raft, as that member knows it.
     pub term: u64,
-    /// Its revision.
+    /// The newest revision that this member has applied. Others may be ahead.
     pub revision: Revision,
     /// Whether an alarm may be raised.
     pub has_alarms: bool,
@@ -329,7 +329,7 @@ pub struct SourceStatus {
 /// A hash of the source's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SourceHash {
-    /// The id of the cluster.
+    /// The id of the cluster whose member has computed the hash.
     pub cluster_id: u64,
     /// What [`Host::has_hash`] compares with this cluster's history.
     pub hash: u32,

@@ -142,7 +142,7 @@ pub enum Job {
     Link {
         /// The other end.
         peer: NodeId,
-        /// Whether it is up.
+        /// `true` if the connection has opened, `false` if it has closed.
         up: bool,
     },
     /// Continue the repair of the store. A driver gives this job when one of its own reads has met
@@ -227,7 +227,7 @@ pub enum Done {
     },
     /// The store is damaged or intact again, or its repair needs a further job at a certain time.
     Damage {
-        /// Whether it is damaged.
+        /// `true` while the store needs a repair, `false` once it is intact.
         is_damaged: bool,
         /// The time after which the node gives the replica a job, in place of an earlier such
         /// order. With `None`, the node's timer stays as it is.

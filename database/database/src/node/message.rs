@@ -14,7 +14,7 @@ use crate::{LeaseTime, Level};
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Message {
-    /// A message of Raft.
+    /// The traffic of consensus, such as votes, entries and heartbeats.
     Raft(raft::Message),
     /// Proposals for the leader, in the order in which they were made. Each is an encoded
     /// [`Envelope`](crate::change::Envelope), and there is at least one.

@@ -22,7 +22,7 @@ const SHARDS: u32 = u32::MAX;
 /// The channel of the messages of repairs.
 const REPAIRS: u32 = u32::MAX - 1;
 
-/// The kinds of messages.
+/// The byte that says how to read the rest of a message. Other versions read these numbers.
 mod message_kind {
     pub const RAFT: u8 = 0;
     /// A list of payloads, whose meaning depends on the channel.
@@ -41,7 +41,7 @@ mod member_kind {
     pub const PROBE: u32 = 2;
 }
 
-/// The kinds of writes.
+/// The byte that says how to read the rest of a write. These numbers are in users' logs.
 mod write_kind {
     pub const RAFT: u8 = 0;
     /// No channel follows this kind.

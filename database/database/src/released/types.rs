@@ -47,7 +47,7 @@ pub enum Timer {
     Shard(GroupId, GroupTimer),
 }
 
-/// The timers of a group.
+/// The timers of a group in the released form, in which each group had its own.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[deprecated(note = "use `node::Timer`")]
 pub enum GroupTimer {

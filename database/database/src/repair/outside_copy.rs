@@ -20,7 +20,7 @@ pub enum OutsideCopy {
         /// The random id of its line of history.
         line: u64,
     },
-    /// A standby.
+    /// Another cluster that follows this one, and can take its place.
     Standby {
         /// The id of its move.
         id: u32,

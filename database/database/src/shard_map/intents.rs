@@ -38,7 +38,7 @@ pub struct Intents {
     pub(crate) announced: BTreeMap<NodeId, Index>,
 }
 
-/// A change of the [`Intents`].
+/// What one entry removes from the [`Intents`] and adds to them, with a plan if it needs one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct IntentChange {

@@ -164,7 +164,7 @@ pub enum ShardError {
     TooFewReplicas {
         /// The replicas from which this member has heard lately.
         in_touch: u8,
-        /// All replicas of the shard.
+        /// The number of replicas that the shard has, in touch or not.
         replicas: u8,
     },
     /// The keys cannot be read. A change that fails in this way may still take effect.

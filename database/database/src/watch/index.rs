@@ -11,11 +11,11 @@ use super::range_index::{Range, RangeIndex};
 /// A set of watches, named by `W`, by their ranges.
 #[derive(Clone, Debug, Default)]
 pub struct WatchIndex<W> {
-    /// The watches of one key.
+    /// The watches of a single key, by that key.
     keys: BTreeMap<Bytes, BTreeSet<W>>,
     /// The watches of a range, by its begin and end.
     ranges: BTreeMap<Range, BTreeSet<W>>,
-    /// The index of `ranges`.
+    /// The keys of `ranges` as a tree, which finds those that contain a key.
     range_index: RangeIndex,
 }
 

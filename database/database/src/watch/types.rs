@@ -65,7 +65,7 @@ pub enum WatchOutput {
     },
     /// The events of one or more whole revisions, in order.
     Events {
-        /// The watch.
+        /// The watch whose range has these events.
         id: WatchId,
         /// The revision of the last event, or the store's newest if the events are from history.
         revision: Revision,
@@ -74,18 +74,18 @@ pub enum WatchOutput {
     },
     /// The watch has ended.
     Canceled {
-        /// The watch.
+        /// The watch that gets no further events.
         id: WatchId,
         /// The store's newest revision.
         revision: Revision,
-        /// The reason.
+        /// Why it has ended, which the client is told.
         reason: WatchEnd,
     },
     /// All events up to `revision` were sent before this.
     Progress {
         /// The watch; `None` for the whole stream.
         id: Option<WatchId>,
-        /// The revision.
+        /// Later outputs of the watch, or of the stream, have only events after this revision.
         revision: Revision,
     },
 }

@@ -112,7 +112,7 @@ enum Step {
     Create(u64, WatchCreate, Revision),
     Cancel(u64, WatchId),
     Progress(u64),
-    /// The same changes, so many times.
+    /// The changes of one revision, and the number of revisions that repeat them.
     Publish(Vec<(usize, bool)>, usize),
     /// Several revisions at once.
     PublishRun(Vec<Vec<(usize, bool)>>),

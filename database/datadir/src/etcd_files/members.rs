@@ -34,7 +34,7 @@ pub struct EtcdMember {
     pub is_learner: bool,
 }
 
-/// etcd's cluster.
+/// The present and the removed members that etcd's files record.
 #[derive(Debug, Default)]
 pub struct EtcdCluster {
     pub members: BTreeMap<u64, EtcdMember>,
@@ -43,12 +43,12 @@ pub struct EtcdCluster {
     pub has_v2_keys: bool,
 }
 
-/// A file `*.snap`.
+/// The protobuf message in one of etcd's files `*.snap`, with its checksum.
 #[derive(Clone, PartialEq, Message)]
 pub struct SnapFile {
     #[prost(uint32, tag = "1")]
     pub checksum: u32,
-    /// A [`SnapContent`].
+    /// An encoded [`SnapContent`].
     #[prost(bytes = "bytes", tag = "2")]
     pub content: Bytes,
 }

@@ -84,7 +84,7 @@ struct Lease {
 /// A key of the bucket `key`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct RevisionKey {
-    /// The revision.
+    /// The revision that clients see, which all changes of one transaction share.
     main: i64,
     /// The index of the change within that revision.
     sub: i64,

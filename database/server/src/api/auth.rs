@@ -36,7 +36,7 @@ impl<B: MemberApi> AuthService<B> {
         auth_enable(_: AuthEnableRequest) -> AuthEnableResponse = UserChange::Enable;
         /// Disables authentication.
         auth_disable(_: AuthDisableRequest) -> AuthDisableResponse = UserChange::Disable;
-        /// Deletes a user.
+        /// Deletes a user. Root must stay while authentication is enabled.
         user_delete(request: AuthUserDeleteRequest) -> AuthUserDeleteResponse =
             UserChange::DeleteUser(request.name);
         /// Gives a user a role.
@@ -45,9 +45,9 @@ impl<B: MemberApi> AuthService<B> {
         /// Takes a role from a user.
         user_revoke_role(request: AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse =
             UserChange::RevokeRole { user: request.name, role: request.role };
-        /// Adds a role.
+        /// Adds a role without permissions.
         role_add(request: AuthRoleAddRequest) -> AuthRoleAddResponse = UserChange::AddRole(request.name);
-        /// Deletes a role.
+        /// Deletes a role, and takes it from all users who have it.
         role_delete(request: AuthRoleDeleteRequest) -> AuthRoleDeleteResponse =
             UserChange::DeleteRole(request.role);
     }
@@ -74,7 +74,7 @@ impl<B: MemberApi> AuthService<B> {
         Ok(pb::AuthenticateResponse { header: self.0.header_now(), token })
     }
 
-    /// Adds a user.
+    /// Adds a user without roles. Only the hash of the password enters the log.
     pub async fn user_add(&self, request: pb::AuthUserAddRequest) -> Result<pb::AuthUserAddResponse, Status> {
         let pb::AuthUserAddRequest { name, password, options, .. } = request;
         if name.is_empty() {
@@ -96,7 +96,7 @@ impl<B: MemberApi> AuthService<B> {
         Ok(pb::AuthUserGetResponse { header, roles: user.roles.iter().cloned().collect() })
     }
 
-    /// All users.
+    /// The names of all users. With authentication, only root may read them.
     pub async fn user_list(&self, _: pb::AuthUserListRequest) -> Result<pb::AuthUserListResponse, Status> {
         let (header, state) = self.users_for(|_, _| false).await?;
         Ok(pb::AuthUserListResponse { header, users: state.users().map(str::to_owned).collect() })
@@ -140,13 +140,13 @@ impl<B: MemberApi> AuthService<B> {
         Ok(pb::AuthRoleGetResponse { header, perm: permissions.collect() })
     }
 
-    /// All roles.
+    /// The names of all roles. With authentication, only root may read them.
     pub async fn role_list(&self, _: pb::AuthRoleListRequest) -> Result<pb::AuthRoleListResponse, Status> {
         let (header, state) = self.users_for(|_, _| false).await?;
         Ok(pb::AuthRoleListResponse { header, roles: state.roles().map(str::to_owned).collect() })
     }
 
-    /// Grants a role a permission.
+    /// Gives a role access to a range, in place of an earlier access to exactly that range.
     pub async fn role_grant_permission(
         &self,
         request: pb::AuthRoleGrantPermissionRequest,

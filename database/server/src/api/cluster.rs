@@ -17,7 +17,7 @@ use crate::proto::etcdserverpb as pb;
 use crate::proto::observers::{ListRequest, ListResponse};
 use crate::proto::summary::FullSummaryResponse;
 
-/// The Cluster service.
+/// Answers etcd's calls that list and change the members.
 pub struct ClusterService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> ClusterService<B> {

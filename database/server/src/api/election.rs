@@ -17,7 +17,7 @@ use crate::proto::etcdserverpb::{PutRequest, RangeRequest, ResponseHeader};
 use crate::proto::mvccpb::KeyValue;
 use crate::proto::v3electionpb as pb;
 
-/// The service Election.
+/// Answers the calls with which clients elect a leader among themselves.
 pub struct ElectionService<B>(pub Arc<Edge<B>>);
 
 /// The most responses that wait for an *observer*, a client of the method Observe. No more are read

@@ -42,7 +42,7 @@ mod kv_field {
 /// The number of the field of a [`pb::WatchResponse`] that has its events.
 const EVENTS_FIELD: u8 = 11;
 
-/// The tag of a number.
+/// The protobuf tag of a field that is a varint, whose wire type is 0.
 const fn number_tag(field: u8) -> u8 {
     field << 3
 }
@@ -55,9 +55,9 @@ const fn length_tag(field: u8) -> u8 {
 /// The response to a range request.
 #[derive(Clone, Debug, Default)]
 pub struct RangeAnswer {
-    /// The header.
+    /// With `None`, the encoded response has no header.
     pub header: Option<pb::ResponseHeader>,
-    /// The keys.
+    /// The keys that were found, their count, and whether a limit has left some out.
     pub response: RangeResponse,
 }
 

@@ -9,7 +9,7 @@ use super::errors;
 use crate::member_api::{MemberApi, Pieces, RequestError};
 use crate::proto::inspect as pb;
 
-/// The Inspect service.
+/// Answers the calls that show an operator what a member is doing.
 pub struct InspectService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> InspectService<B> {

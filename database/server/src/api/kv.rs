@@ -17,7 +17,7 @@ use super::{check, convert, errors};
 use crate::member_api::{Applied, MemberApi, RequestError};
 use crate::proto::etcdserverpb as pb;
 
-/// The KV service.
+/// Answers etcd's calls that read, change and compact keys.
 pub struct KvService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> KvService<B> {

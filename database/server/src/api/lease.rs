@@ -16,7 +16,7 @@ use crate::proto::etcdserverpb as pb;
 /// How many ids to try before reporting that the lease exists.
 const ATTEMPTS_MAX: usize = 4;
 
-/// The Lease service.
+/// Answers etcd's calls that grant, renew, revoke and list leases.
 pub struct LeaseService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> LeaseService<B> {

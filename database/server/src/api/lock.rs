@@ -12,7 +12,7 @@ use crate::member_api::MemberApi;
 use crate::proto::etcdserverpb::DeleteRangeRequest;
 use crate::proto::v3lockpb as pb;
 
-/// The service Lock.
+/// Answers the calls with which clients take and release named locks.
 pub struct LockService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> LockService<B> {

@@ -20,7 +20,7 @@ const ALARM_SPREADS_IN: Duration = Duration::from_millis(100);
 /// The entry among a status's errors while this cluster is fenced.
 const FENCE_REPORT: &str = "a fence, because another cluster leads (`synod move status`)";
 
-/// The Maintenance service.
+/// Answers etcd's calls for operators, such as those for the status, alarms and snapshots.
 pub struct MaintenanceService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> MaintenanceService<B> {

@@ -48,7 +48,7 @@ pub struct QueueEntry<B: MemberApi> {
     edge: Arc<Edge<B>>,
     /// The prefix of all keys of the queue.
     prefix: Bytes,
-    /// The entry's key.
+    /// The key that holds this place in the queue. It begins with `prefix`.
     pub key: Bytes,
     /// The revision that created it.
     pub revision: Revision,

@@ -14,7 +14,7 @@ use crate::member_api::shard_map::{
 use crate::member_api::{Consistency, MemberApi};
 use crate::proto::shards as pb;
 
-/// The Shards service.
+/// Answers the calls that show and change which members hold which keys.
 pub struct ShardsService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> ShardsService<B> {

@@ -50,9 +50,9 @@ pub enum JoinError {
         "member {id:x} has already been bootstrapped: the cluster knows this member, {name}, with another data directory, whose votes are lost with it: remove it with `synod member remove {id:x}`, add it again with `synod member add`, and start it with what that prints"
     )]
     StartedBefore {
-        /// The member.
+        /// The id that the operator must remove before adding the member again.
         id: u64,
-        /// Its name.
+        /// The name under which the cluster knows this member.
         name: String,
     },
     /// The data directory cannot be used.

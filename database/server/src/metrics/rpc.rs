@@ -205,7 +205,7 @@ impl Collector for Methods {
     }
 }
 
-/// The counters of one RPC.
+/// The handles with which the calls of one method are counted and, if need be, timed.
 pub struct RpcCounters {
     calls: Arc<Calls>,
     seconds: Option<Histogram>,

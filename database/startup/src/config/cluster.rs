@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::urls::{self, Url};
 
-/// An initial member.
+/// One of the members with which a new cluster is founded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialMember {
     /// Never zero.

@@ -5,7 +5,7 @@
 //! or at the second signal. No data is lost, because acknowledged writes are durable; the next
 //! start reads a little more of the log.
 //!
-//! The same thread notifies the service manager's watchdog while all members are healthy.
+//! That thread also notifies the service manager's watchdog while all members are healthy.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

@@ -38,7 +38,7 @@ pub use rotation::Rotation;
 
 /// How long a process that ends waits for outputs that are slow, but not blocked.
 const FLUSH_TIME_MAX: Duration = Duration::from_secs(5);
-/// The same for a thread that panics, which may have heartbeats to send.
+/// How long a thread that panics waits for slow outputs. It may have heartbeats to send.
 const PANIC_FLUSH_TIME_MAX: Duration = Duration::from_millis(200);
 
 /// Whether messages on standard error are in JSON, whose readers can read nothing else.

@@ -57,7 +57,7 @@ impl Queue {
         Queue::with_room(QUEUE_BYTES_MAX, open, dropped, notice)
     }
 
-    /// The same with room for another number of bytes.
+    /// Starts a queue with room for `bytes_max` bytes in place of [`QUEUE_BYTES_MAX`].
     pub fn with_room<W: Write>(
         bytes_max: usize,
         open: impl FnOnce() -> W + Send + 'static,

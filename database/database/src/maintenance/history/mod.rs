@@ -98,7 +98,7 @@ pub struct Round {
 /// A change that the leader makes by itself.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Proposal {
-    /// The change.
+    /// What the driver proposes on the leader's behalf.
     pub change: Change,
     /// Log this if the change is made.
     pub notice: Option<Notice>,
@@ -109,9 +109,9 @@ pub struct Proposal {
 pub enum Notice {
     /// A backup is stuck.
     BackupIsOld {
-        /// Its record.
+        /// The cluster's record of how far that backup has got.
         record: Record,
-        /// Its age.
+        /// How long it has lacked some change, or has had no snapshot.
         age: Duration,
     },
     /// The backup at this target is not stuck any more.

@@ -131,7 +131,7 @@ struct Watch {
 /// The revision that an output with events names.
 #[derive(Clone, Copy)]
 enum Header {
-    /// That of its last event.
+    /// The revision of its last event, even if the store has newer ones.
     LastEvent,
     /// The newest revision, which may be far beyond a page of history.
     Newest,

@@ -32,7 +32,7 @@ impl Driver {
         Driver::configured(voters, raft::Config::default())
     }
 
-    /// The same with another configuration of Raft.
+    /// As [`Driver::new`], with this configuration of Raft in place of the default.
     pub fn configured(voters: &[NodeId], config: raft::Config) -> Driver {
         let mut driver = Driver(Cluster::with(Workers(BTreeMap::new())));
         driver.sync_at_once = false;

@@ -63,7 +63,7 @@ impl From<DialError> for MoveError {
 /// A user of the source with the role root.
 #[doc(hidden)]
 pub trait Login: Send + Sync {
-    /// Its name.
+    /// The name with which this cluster logs in at the source.
     fn name(&self) -> &str;
     /// Its present password, unless that cannot be read.
     fn password(&self) -> Option<String>;
@@ -73,7 +73,7 @@ pub trait Login: Send + Sync {
 #[doc(hidden)]
 #[derive(Clone, Default)]
 pub struct FollowOptions {
-    /// Its members.
+    /// A way to connect to each member of the source that may be asked.
     pub members: Vec<Arc<dyn Dial>>,
     /// The user as whom this cluster logs in.
     pub login: Option<Arc<dyn Login>>,
