@@ -39,9 +39,16 @@ pub struct TicketLogin {
     authenticator: Authenticator,
 }
 
-/// The time of an authenticator since 1970, and the low and the high half of its hash. The time
-/// comes first, so a set of them begins with the oldest.
-type Authenticator = (Duration, u64, u64);
+/// What the cache keeps of an authenticator. The time comes first, so a set of them begins with the
+/// oldest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Authenticator {
+    /// The client's time, since 1970.
+    time: Duration,
+    /// The low 64 bits of its cryptographic hash. They choose the record within the group.
+    low_hash: u64,
+    high_hash: u64,
+}
 
 impl TicketLogin {
     /// A login with the authenticator that has this principal, time since 1970 and cryptographic
@@ -55,13 +62,13 @@ impl TicketLogin {
         let mut group = Fingerprint::default();
         group.write(principal.as_bytes());
         let hash = u128::from_le_bytes(hash);
-        let authenticator = (time, hash as u64, (hash >> 64) as u64);
+        let authenticator = Authenticator { time, low_hash: hash as u64, high_hash: (hash >> 64) as u64 };
         TicketLogin { token, user, checked, group: group.finish() as u8, authenticator }
     }
 
     /// The name of the store's metadata that has the [`Replays`] for this login.
     pub(crate) fn record(&self) -> Vec<u8> {
-        let (_, low_hash, _) = self.authenticator;
+        let low_hash = self.authenticator.low_hash;
         format!("authenticators/{}/{}", self.group, low_hash % RECORDS_OF_GROUP).into_bytes()
     }
 }
@@ -75,19 +82,19 @@ pub(crate) struct Replays {
 }
 
 record!(TicketLogin { token, user, checked, group, authenticator });
+record!(Authenticator { time, low_hash, high_hash });
 record!(Replays { floor, seen });
 
 impl Replays {
     /// Remembers the authenticator of a login. It fails if that may have been seen before.
     pub fn admit(&mut self, login: &TicketLogin) -> Result<(), AuthError> {
-        let (time, ..) = login.authenticator;
-        if time <= self.floor || self.seen.contains(&login.authenticator) {
+        if login.authenticator.time <= self.floor || self.seen.contains(&login.authenticator) {
             return Err(AuthError::Replay);
         }
         self.seen.insert(login.authenticator);
         if self.seen.len() > AUTHENTICATORS_MAX {
-            let (oldest_time, ..) = self.seen.pop_first().expect("the record is full");
-            self.floor = oldest_time;
+            let oldest = self.seen.pop_first().expect("the record is full");
+            self.floor = oldest.time;
         }
         Ok(())
     }

@@ -32,8 +32,14 @@ const QUICK_BYTES_MAX: usize = 16 << 10;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct ShardMessages(pub(crate) Bytes);
 
-/// Names a call: the caller's boot number, and a number within that boot.
-pub(crate) type CallName = (u64, u64);
+/// Tells a call from all others of its caller, also from those before a restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CallName {
+    /// The number of the caller's boot. A response to a call of another boot is ignored.
+    pub boot: u64,
+    /// Counts the calls within that boot.
+    pub number: u64,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ShardMessage {
@@ -217,6 +223,7 @@ record!(RangeRequest {
 });
 variants!(SortOrder { 0 => None, 1 => Ascend, 2 => Descend });
 variants!(SortTarget { 0 => Key, 1 => Version, 2 => Create, 3 => Mod, 4 => Value });
+record!(CallName { boot, number });
 record!(EventPage { events, next });
 record!(EventCursor { revision, within });
 variants!(EventKind { 0 => Put, 1 => Delete });

@@ -17,11 +17,19 @@ use super::export::{ExportError, SORT_BYTES_MAX, push, visit_changes};
 use super::sorter::{Sorted, Sorter};
 
 /// The position of the last change of each key, from the compacted revision on; empty before the
-/// first compaction. A position is a revision and a number within it, compared in that order.
+/// first compaction.
 ///
 /// Earlier changes need no entry. `View::changes` gives an earlier version only if it was the
 /// newest at the compaction, so whatever has replaced it is in this map.
-type LastChanges = HashMap<Box<[u8]>, (i64, i64)>;
+type LastChanges = HashMap<Box<[u8]>, Position>;
+
+/// The place of a change in the history. Positions are compared by their fields, in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    revision: i64,
+    /// The index of the change within that revision.
+    sub_revision: i64,
+}
 
 /// Hashes up to a revision (0 or less: the newest). Large stores are sorted in `directory`. The
 /// keys that have changed since the compaction stay in memory. `revision_bumps` are the entries of
@@ -45,7 +53,7 @@ pub fn etcd_hash<S: Reader>(
             return Ok(());
         }
         if compacted > 0 && main >= compacted {
-            let at = (main, i64::from(change.sub_revision));
+            let at = Position { revision: main, sub_revision: i64::from(change.sub_revision) };
             let last = last_changes.entry(Box::<[u8]>::from(&change.kv.key[..])).or_insert(at);
             *last = at.max(*last);
         }
@@ -64,9 +72,10 @@ fn hash_changes(changes: &Sorted, last_changes: &LastChanges, compacted: i64) ->
     let mut is_empty = true;
     visit_changes(changes, |at, value| {
         let key = KeyValue::decode(value.clone()).map_err(std::io::Error::other)?.key;
+        let position = Position { revision: at.main, sub_revision: at.sub };
         // Whether this version is the newest of its key at the requested revision. Before the first
         // compaction that makes no difference, and every version counts as live.
-        let is_live = !at.deleted && last_changes.get(&key[..]).is_none_or(|last| *last <= (at.main, at.sub));
+        let is_live = !at.deleted && last_changes.get(&key[..]).is_none_or(|last| *last <= position);
         let append = |hash| crc32c::crc32c_append(crc32c::crc32c_append(hash, &at.encode()), &value);
         let is_after_compaction = at.main > compacted;
         if is_live {

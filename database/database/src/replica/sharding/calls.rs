@@ -197,7 +197,7 @@ impl Calls {
         &mut self,
         state: &State<K>,
         from: NodeId,
-        (boot, number): CallName,
+        CallName { boot, number }: CallName,
         response: Response,
     ) -> Option<Ended> {
         if boot != state.boot {
@@ -379,7 +379,7 @@ impl Calls {
         call.asked = Asked { member, at: state.now, bytes };
 
         let message = ShardMessage::Request {
-            call: (state.boot, number),
+            call: CallName { boot: state.boot, number },
             index: call.index,
             page_bytes: bytes as u64,
             request: call.request.clone(),
