@@ -192,6 +192,7 @@ impl Decompressor {
 
 #[cfg(test)]
 mod tests {
+    use synod_sim::Stream;
     use synod_storage::wal::LogOptions;
     use tempfile::TempDir;
 
@@ -246,14 +247,8 @@ mod tests {
 
     /// A write whose bytes do not repeat.
     fn noise(seed: u64, length: usize) -> Vec<u8> {
-        let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-        let mut next = || {
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            (state >> 32) as u8
-        };
-        (0..length).map(|at| if at == 0 { 1 } else { next() }).collect()
+        let mut stream = Stream::named(seed, "noise");
+        (0..length).map(|at| if at == 0 { 1 } else { stream.bits() as u8 }).collect()
     }
 
     /// A write that shares three quarters with all others of its kind, and nothing with itself.

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_machine::{Input, NodeId};
+use synod_sim::Stream;
 use synod_storage::mvcc::{KeyRange, RangeRequest};
 
 use crate::common::*;
@@ -321,11 +322,8 @@ fn a_wiped_disk_that_returns_as_itself_loses_what_was_acknowledged() {
 fn replace_all(seed: u64, flaws: Flaws) {
     let mut world = flawed(seed, flaws);
     let mut members: BTreeSet<NodeId> = FOUNDERS.into();
-    let mut random = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let mut draw = |below: usize| {
-        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (random >> 33) as usize % below
-    };
+    let mut stream = Stream::named(seed, "replacements");
+    let mut draw = |below: usize| stream.below(below as u64) as usize;
     for round in 0..4 {
         let lost = *members.iter().nth(draw(members.len())).unwrap();
         world.crash(lost);

@@ -55,11 +55,8 @@ async fn the_size_on_disk_counts_the_files_that_a_backup_keeps() {
     const MEGABYTES: u64 = 16;
     let cluster = Cluster::start(1).await;
     let (mut kv, mut maintenance) = (cluster.kv(0).await, cluster.maintenance(0).await);
-    let mut noise =
-        std::iter::successors(Some(1_u64), |last| Some(last.wrapping_mul(0x5851_f42d_4c95_7f2d) ^ 2));
     for key in 0..MEGABYTES {
-        let value =
-            noise.by_ref().take(250_000).flat_map(|word| ((word >> 32) as u32).to_le_bytes()).collect();
+        let value = super::shards::noise(key as usize, 1_000_000);
         ok(kv.put(pb::PutRequest { value, ..put(&format!("k{key}"), "") })).await;
     }
     ok(maintenance.defragment(pb::DefragmentRequest {})).await;

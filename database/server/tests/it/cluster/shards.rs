@@ -12,6 +12,7 @@ use synod_server::proto::shards::shards_client::ShardsClient;
 use synod_server::proto::shards::{self, ListResponse, PlanRequest, PlannedShard};
 use synod_server::proto::v3electionpb::{self as election, election_client::ElectionClient};
 use synod_server::proto::v3lockpb::{LockRequest, UnlockRequest, lock_client::LockClient};
+use synod_sim::Stream;
 use synod_storage::kv::{Batch, FjallKv, FjallOptions, Kv as _, Reader as _, Space};
 use tonic::Code;
 use tonic::transport::Channel;
@@ -76,8 +77,8 @@ fn keys(response: &pb::RangeResponse) -> Vec<&str> {
 
 /// A value that cannot be compressed.
 pub fn noise(seed: usize, bytes: usize) -> Bytes {
-    let next = |state: &u64| Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
-    std::iter::successors(Some(seed as u64), next).map(|state| (state >> 56) as u8).take(bytes).collect()
+    let mut stream = Stream::named(seed as u64, "noise");
+    std::iter::repeat_with(|| stream.bits()).flat_map(u64::to_le_bytes).take(bytes).collect()
 }
 
 // Guarantee (shards): A member answers reads, transactions and requests about leases for keys that
