@@ -734,3 +734,6 @@ impl fmt::Debug for MoveChange {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

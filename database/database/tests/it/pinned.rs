@@ -1,18 +1,19 @@
 //! The bytes of each kind of message, write and change. They are in users' logs, and other versions
-//! read them, so none of them may ever change.
+//! read them, so none of them may ever change. The steps of a move are private, so their bytes are
+//! in the tests of the module `move_state`.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_database::MemberMessage;
-use synod_database::auth::{AuthVersion, Caller, UserChange};
+use synod_database::auth::{Access, AuthVersion, Caller, UserChange};
 use synod_database::backup::{Record, RecordChange};
 use synod_database::detector::Probe;
 use synod_database::moving::Hold;
-use synod_database::shard_map::{Settlement, ShardChange};
+use synod_database::shard_map::{Abandonment, AutoMode, IntentChange, Plan, Settlement, ShardChange};
 use synod_database::times::Mark;
 use synod_machine::RequestId;
-use synod_storage::mvcc::Operation;
+use synod_storage::mvcc::{KeyRange, Operation};
 
 use crate::bytes::{message_bytes, shard_messages};
 use crate::common::*;
@@ -112,6 +113,104 @@ fn each_kind_has_its_bytes() {
     }
     for (envelope, bytes) in envelopes() {
         assert_eq!((envelope.encode(), Envelope::decode(bytes.clone())), (bytes, Some(envelope)));
+    }
+}
+
+/// Checks a change against its level and kind, and the bytes after the identity and the floor.
+#[track_caller]
+fn assert_bytes(change: Change, kind: &str, body: &str) {
+    let envelope = Envelope::new((ME, 2, 4), 3, change);
+    let bytes = hex(&format!("{kind} 1:8 2:8 4:8 3:8 {body}"));
+    assert_eq!((envelope.encode(), Envelope::decode(bytes.clone())), (bytes, Some(envelope)));
+}
+
+#[test]
+fn each_caller_and_each_change_of_users_has_its_bytes() {
+    let user = Caller::User { name: "a".into(), revision: 5 };
+    assert_bytes(Change::Users(Caller::Member, UserChange::Enable), "3 1f", "0 0");
+    assert_bytes(Change::Users(user, UserChange::Enable), "3 1f", "2 1:4 61 5:8 0");
+
+    let range = || KeyRange { key: "b".into(), end: "c".into() };
+    let grant = |access| UserChange::GrantPermission { role: "a".into(), range: range(), access };
+    for (change, body) in [
+        (UserChange::Disable, "1"),
+        (UserChange::Login { token: "t".into(), user: "a".into(), checked: 5 }, "2 1:4 74 1:4 61 5:8"),
+        (UserChange::AddUser { name: "a".into(), password: Some("b".into()) }, "3 1:4 61 1:4 62"),
+        (UserChange::AddUser { name: "a".into(), password: None }, "4 1:4 61"),
+        (UserChange::DeleteUser("a".into()), "5 1:4 61"),
+        (UserChange::ChangePassword { name: "a".into(), password: "b".into() }, "6 1:4 61 1:4 62"),
+        (UserChange::GrantRole { user: "a".into(), role: "b".into() }, "7 1:4 61 1:4 62"),
+        (UserChange::RevokeRole { user: "a".into(), role: "b".into() }, "8 1:4 61 1:4 62"),
+        (UserChange::DeleteRole("a".into()), "a 1:4 61"),
+        (grant(Access::Read), "b 1:4 61 1:4 62 1:4 63 0"),
+        (grant(Access::Write), "b 1:4 61 1:4 62 1:4 63 1"),
+        (grant(Access::ReadWrite), "b 1:4 61 1:4 62 1:4 63 2"),
+        (UserChange::RevokePermission { role: "a".into(), range: range() }, "c 1:4 61 1:4 62 1:4 63"),
+    ] {
+        assert_bytes(Change::Users(Caller::Nobody, change), "3 1f", &format!("1 {body}"));
+    }
+}
+
+#[test]
+fn each_change_of_members_votes_and_alarms_has_its_bytes() {
+    let learner = || ListedMember { peer_urls: vec!["a".into()], is_learner: true };
+    for (action, body) in [
+        (MembershipAction::Add(PEER, learner()), "0 2:8 1:2 1:2 61 1"),
+        (MembershipAction::Update(PEER, vec!["a".into()]), "2 2:8 1:2 1:2 61"),
+        (MembershipAction::Promote(PEER), "3 2:8"),
+        (MembershipAction::Retain(PEER), "4 2:8"),
+    ] {
+        let change = MembershipChange { founders: [].into(), observed: Observed::default(), action };
+        assert_bytes(Change::Membership(None, change), "4 4", &format!("0:4 0:4 0:4 {body}"));
+    }
+
+    let limit = VoteChange::Limit { founders: [(PEER, learner())].into(), voters: [ME].into() };
+    assert_bytes(Change::Votes(Caller::Nobody, limit), "7 1f", "1 11 1 1:4 2:8 1:2 1:2 61 1 1:4 1:8");
+    let moved = VoteChange::Move { version: raft::Index(5), from: Some(PEER), to: None };
+    assert_bytes(Change::Votes(Caller::Nobody, moved), "7 1f", "1 11 2 5:8 1 2:8 0");
+
+    for (change, body) in [
+        (MemberChange::Raise(Alarm { member: PEER, kind: AlarmKind::NoSpace }), "0 2:8 1"),
+        (MemberChange::Lower(Alarm { member: PEER, kind: AlarmKind::Corrupt }), "1 2:8 2"),
+        (MemberChange::Compared { at: raft::Index(5), hash: 7 }, "3 5:8 7:8"),
+    ] {
+        assert_bytes(Change::Cluster(None, change), "2 2", body);
+    }
+}
+
+#[test]
+fn each_change_of_shards_has_its_bytes() {
+    let plan = changed(Plan::default(), |plan| {
+        plan.after = raft::Index(5);
+        plan.copies = 3;
+        plan.zones.insert(PEER, "a".into());
+        plan.shards.push(("b".into(), [ME].into()));
+    });
+    let abandonment = changed(Abandonment::default(), |abandonment| {
+        abandonment.after = raft::Index(5);
+        abandonment.rank = 6;
+        abandonment.replicas.insert(PEER);
+    });
+    let intents = changed(IntentChange::default(), |change| {
+        change.removed.leaving.insert(PEER);
+        change.removed.boundaries.insert("a".into());
+        change.added.away.insert(ME, 9);
+        change.added.pinned.insert("b".into());
+    });
+    for (change, kind, body) in [
+        (ShardChange::Plan(plan), "8 1f", "0 5:8 3:4 1:4 2:8 1:4 61 1:4 1:4 62 1:4 1:8"),
+        (ShardChange::Auto(AutoMode::Off), "b 1f", "2 0"),
+        (ShardChange::Auto(AutoMode::Repair), "b 1f", "2 1"),
+        (ShardChange::Auto(AutoMode::On), "b 1f", "2 2"),
+        (ShardChange::Abandon(abandonment), "b 1f", "3 5:8 6:4 1:4 2:8"),
+        (
+            ShardChange::Intend(Box::new(intents)),
+            "10 1f",
+            "4 0 1:4 2:8 0:4 1:4 1:4 61 0:4 0:8 0:4 1:4 1:8 9:8 0:4 1:4 1:4 62 0:8",
+        ),
+        (ShardChange::Elapse(raft::Index(5), 9), "10 1f", "5 5:8 9:8"),
+    ] {
+        assert_bytes(Change::Shards(Caller::Nobody, change), kind, &format!("1 f {body}"));
     }
 }
 
