@@ -253,7 +253,7 @@ pub enum Job {
         from: NodeId,
         /// The metadata of the snapshot. A chunk with an empty cursor begins a new installation.
         point: SnapshotMeta,
-        /// As the leader's worker has read it. The worker here checks it before it stores it.
+        /// What the leader's worker has read. This node's worker must check it before storing it.
         chunk: Chunk,
     },
 }

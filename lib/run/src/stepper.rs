@@ -100,7 +100,7 @@ impl<M: Machine<Message: Kinds>> Stepper<M> {
         }
     }
 
-    /// Its state after the last step.
+    /// The machine as the last step has left it.
     pub fn machine(&self) -> &M {
         &self.machine
     }

@@ -92,7 +92,7 @@ impl LamportClock {
 /// The position of an event in the total order: by clock, then by process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Timestamp {
-    /// The Lamport time of the event, which is higher than that of every event before it.
+    /// Higher than the clock of every event that happened before this one. Others may tie with it.
     pub clock: u64,
     /// The process.
     pub node: NodeId,

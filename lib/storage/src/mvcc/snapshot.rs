@@ -93,7 +93,7 @@ impl SnapshotCursor {
     }
 }
 
-/// The part of a snapshot that begins at a cursor and is sent at once.
+/// The part of a snapshot that begins at a cursor and is sent in one piece.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotChunk {
     /// The bytes to send.

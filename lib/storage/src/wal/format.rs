@@ -170,7 +170,7 @@ fn header_checksum(copy: &[u8; HEADER_BYTES]) -> u32 {
     hasher.finalize()
 }
 
-/// It says how a frame's payload and index are to be read.
+/// Says what a frame's payload and index mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameKind {
     /// A record. The frame's index is the record's number minus the first one of the segment.

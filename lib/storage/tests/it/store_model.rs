@@ -227,7 +227,7 @@ fn run_troubled(
     store
 }
 
-/// Reads the keys and the count of a range in pages of all sizes. A single key is read at once.
+/// Reads the keys and the count of a range in pages of all sizes. A single key needs no pages.
 fn in_pages(view: &View<MemorySnapshot>, request: &RangeRequest) -> (Vec<KeyValue>, i64) {
     let count = view.range_total(request).unwrap().count;
     if !request.is_pageable() {

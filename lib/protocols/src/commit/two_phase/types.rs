@@ -57,7 +57,7 @@ pub enum Record<R: Resource> {
     /// Coordinator, presumed commit only: written before the first message, with the participants
     /// that may later be in doubt.
     Collecting {
-        /// After a crash it is aborted, unless a decision follows in the log.
+        /// After a crash it is aborted, unless a `Decided` or `Ended` record follows.
         transaction: TransactionId,
         /// The nodes to tell of that abort, since they would otherwise presume a commit.
         participants: BTreeSet<NodeId>,
@@ -66,7 +66,7 @@ pub enum Record<R: Resource> {
     Decided {
         /// The transaction whose voting this record ends.
         transaction: TransactionId,
-        /// A commit needs that no participant has voted No, and that no vote is missing.
+        /// It is a commit only if all participants have voted, and none has voted No.
         outcome: Outcome,
         /// The participants that must acknowledge it.
         told: BTreeSet<NodeId>,

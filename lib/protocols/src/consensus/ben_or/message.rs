@@ -28,7 +28,7 @@ impl Step {
 pub struct Message {
     /// The round, from 1.
     pub round: u64,
-    /// What the sender says in this step of its round.
+    /// Whether `value` is the sender's report or its proposal.
     pub step: Step,
     /// The value. Only a proposal can be without one.
     pub value: Option<Bit>,
@@ -39,7 +39,7 @@ pub struct Message {
 pub enum Event {
     /// It has decided.
     Decided {
-        /// All processes that decide have the same one.
+        /// No process decides a different bit.
         value: Bit,
         /// The round that this process was in when it decided.
         round: u64,

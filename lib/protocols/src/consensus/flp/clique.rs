@@ -26,7 +26,7 @@ pub(super) type Said = BTreeMap<NodeId, Second>;
 /// The processes that are all ancestors of each other, and have no further ancestors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clique {
-    /// Only the inputs of these processes count for the decision.
+    /// Every process that decides finds this same set.
     pub members: BTreeSet<NodeId>,
     /// The input of the member with the lowest id.
     pub decision: Bit,

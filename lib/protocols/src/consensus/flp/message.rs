@@ -14,7 +14,7 @@ pub enum Message {
     Hello,
     /// Second stage: the sender's input, and the others whose hello it has taken.
     Heard {
-        /// The value of the first client's command at the sender.
+        /// The bit in the first command that the sender got from a client.
         input: Bit,
         /// The processes whose hellos it has taken.
         others: BTreeSet<NodeId>,

@@ -84,7 +84,7 @@ pub use message::Message;
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
-/// One of the processes that agree on a bit, if none of them fails after it has begun.
+/// One of the processes that agree on a bit, if a majority starts alive and none crashes later.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     me: NodeId,

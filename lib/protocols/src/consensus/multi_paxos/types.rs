@@ -61,7 +61,7 @@ pub enum Message {
     Refused {
         /// The refused ballot.
         ballot: Ballot,
-        /// The ballot that the leader would have to exceed.
+        /// The acceptor's promise, which the receiver's next ballot has to exceed.
         promised: Ballot,
     },
     /// The leader is alive, and checks that it still leads.

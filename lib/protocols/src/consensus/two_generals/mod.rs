@@ -112,7 +112,7 @@ impl Protocol {
     }
 }
 
-/// A messenger from one general to the other, who may be caught on the way.
+/// What one general sends to the other. Its messenger may be caught on the way.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// Its number, from 1.

@@ -10,7 +10,7 @@ use super::Phi;
 pub enum Message {
     /// The first heartbeat after a start.
     Start,
-    /// Every later one. The gaps between arrivals are the detector's samples.
+    /// A heartbeat after the first. The gaps between arrivals are the detector's samples.
     Heartbeat,
 }
 

@@ -51,7 +51,7 @@ impl State {
 /// A member, as another knows it.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Member {
-    /// The address of messages to this member.
+    /// Where messages to this member are sent.
     pub node: NodeId,
     /// What the observer believes of it, which may be out of date.
     pub state: State,
@@ -123,7 +123,7 @@ pub enum Message {
     Ping {
         /// The sender's number of this ping.
         probe: u64,
-        /// Claims about members that travel along, which saves messages of their own.
+        /// Claims about members. This message carries them, so they need none of their own.
         rumours: Vec<Rumour>,
     },
     /// Asks a helper to ping `target`.
@@ -135,7 +135,7 @@ pub enum Message {
         /// How long the sender waits for the answer. The helper sends a `Nack` if the target has
         /// not answered shortly before that. `None` asks for no `Nack`.
         patience: Option<Duration>,
-        /// Claims about members that travel along, which saves messages of their own.
+        /// Claims about members. This message carries them, so they need none of their own.
         rumours: Vec<Rumour>,
     },
     /// The answer to a `Ping`: the sender is up. As a helper's answer to a `PingRequest`, it says
@@ -143,7 +143,7 @@ pub enum Message {
     Ack {
         /// The number in the request.
         probe: u64,
-        /// Claims about members that travel along, which saves messages of their own.
+        /// Claims about members. This message carries them, so they need none of their own.
         rumours: Vec<Rumour>,
     },
     /// From a helper: the target has not answered it either (Lifeguard, section IV-A).
@@ -153,7 +153,7 @@ pub enum Message {
     },
     /// Rumours in addition to those with probes.
     Gossip {
-        /// Claims about members that the sender is still spreading.
+        /// The claims that the sender is still spreading.
         rumours: Vec<Rumour>,
     },
     /// A part of the sender's table.

@@ -97,7 +97,7 @@ pub struct KdcPart {
 pub enum Body {
     /// KRB_AS_REQ: requests the first ticket.
     AsRequest {
-        /// The principal that the sender claims to be. Only that one can decrypt the reply.
+        /// Who the sender claims to be. The client's part of the reply is encrypted with its key.
         client: Principal,
         /// The server: the ticket-granting service.
         server: Principal,
@@ -260,9 +260,9 @@ pub enum Event {
     Made {
         /// The principal that the authenticator names as its maker.
         client: Principal,
-        /// The principal of the ticket that it is sent with.
+        /// The server named in the ticket that the authenticator is sent with.
         server: Principal,
-        /// The time in the authenticator, which differs for each one of this client.
+        /// The time in the authenticator. A running client never uses a time twice.
         time: Stamp,
     },
     /// A service has accepted a client.

@@ -11,7 +11,7 @@ use crate::mutex::describe as shared;
 /// The configuration of all processes.
 #[derive(Clone, Debug, Default)]
 pub struct Setup {
-    /// The whole group. Each of them asks all the others for permission.
+    /// The whole group. With the default options, each asks all the others before it enters.
     pub processes: Vec<NodeId>,
     /// Their options.
     pub options: Options,

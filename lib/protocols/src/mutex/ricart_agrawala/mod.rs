@@ -174,7 +174,7 @@ struct Attempt {
     is_inside: bool,
 }
 
-/// A process that enters when it has the permission of all others.
+/// A process that enters with the permission of all others, except those it takes for crashed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     me: NodeId,

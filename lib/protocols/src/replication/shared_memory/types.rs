@@ -76,7 +76,7 @@ pub enum Body {
     },
     /// A write at the causal level.
     Update {
-        /// The variable that was written.
+        /// The register that was written.
         key: Key,
         /// The receiver shows it only after the writes that causally precede it.
         value: Value,
@@ -99,7 +99,7 @@ pub enum Message {
     Received(u64),
     /// A write at the eventual level, which is sent once.
     Mail {
-        /// The variable that was written.
+        /// The register that was written.
         key: Key,
         /// The value with its stamp.
         version: Version,

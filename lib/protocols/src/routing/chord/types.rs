@@ -24,7 +24,7 @@ pub struct Departure {
 /// The result of a lookup.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Found {
-    /// The position on the ring whose owner is sought.
+    /// The position on the ring that was looked up.
     pub key: Identifier,
     /// The owner of the key.
     pub owner: Peer,

@@ -24,7 +24,7 @@ pub struct Slack {
     pub per_thousand: u32,
 }
 
-/// A key's position on the ring, and the node that has it, which need not be the next one.
+/// A key's position, and the node that holds the key. That need not be the next node on the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct KeyLocation {
     position: u64,

@@ -32,7 +32,7 @@ pub struct Activity {
 /// Identifies a call. All its repetitions have the same id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CallId {
-    /// The client's incarnation, within which `sequence` is unique.
+    /// The client and its incarnation, within which `sequence` is unique.
     pub activity: Activity,
     /// The number of the call, from 1.
     pub sequence: u64,
@@ -204,7 +204,7 @@ pub enum Event {
     Executed {
         /// An id that is reported twice shows a repeated execution.
         call: CallId,
-        /// The semantics that the client has asked for, which say whether it may be repeated.
+        /// As in the request. It says whether a second execution of the call is allowed.
         semantics: Semantics,
     },
     /// A server has ended an orphaned call.
@@ -238,7 +238,7 @@ pub enum Timer {
 /// A call in a client's log.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Recorded {
-    /// It is kept after a restart, so the server can recognise the repetition.
+    /// The call keeps this id when the client restarts, so the server recognises a repetition.
     pub call: CallId,
     /// The procedure's number within its interface.
     pub procedure: u32,

@@ -15,7 +15,7 @@ use super::{
 /// The configuration of a whole network, in which every node may follow every other.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Each of them has all the others as its possible servers.
+    /// The primaries come first and follow no server. Each of the rest may follow any other node.
     pub nodes: Vec<NodeId>,
     /// The number of nodes at the beginning of the list that have a reference clock.
     pub primaries: usize,

@@ -22,7 +22,7 @@ use crate::quorum::majority;
 pub struct Candidate {
     /// The server.
     pub node: NodeId,
-    /// The number of hops from the server to a reference clock.
+    /// 1 if the server has a reference clock, otherwise one more than that of the node it follows.
     pub stratum: u8,
     /// How far it is ahead of this node's clock.
     pub offset: f64,

@@ -80,7 +80,7 @@ fn no_message_uses_up_the_terms() {
                 let liar = if to == N3 { N1 } else { N3 };
                 inject(&mut group, liar, to, message.clone());
                 assert!(commits(&mut group), "no progress after {message:?} to {to}");
-                // Progress must also survive it without a leader, when all nodes accept a new term.
+                // Nor may the message stop a leaderless group, whose nodes all accept a new term.
                 let leader = cluster::leader(&group).expect("it just committed");
                 group.crash(leader, 0);
                 for to in [N1, N2, N3] {

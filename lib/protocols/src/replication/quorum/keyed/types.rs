@@ -127,7 +127,7 @@ pub enum Message<K = Key> {
     Store {
         /// The phase that asks; `None` for a repair, which is not answered.
         serial: Option<Serial>,
-        /// The key that `copy` is a version of.
+        /// The key under which the receiver keeps `copy`.
         key: K,
         /// The copy to merge.
         copy: VersionedValue,
@@ -141,7 +141,7 @@ pub enum Message<K = Key> {
     },
     /// Hands over a copy that was kept for the receiver.
     Offer {
-        /// The key that `copy` is a version of.
+        /// The key under which the receiver keeps `copy`.
         key: K,
         /// The receiver merges it into its own, so a repeated offer does no harm.
         copy: VersionedValue,

@@ -107,14 +107,14 @@ pub enum Message<K = Key, V = Value> {
     /// Asks the sender's upstream neighbour for the updates after the last one that the sender
     /// knows to be committed.
     Follow {
-        /// The number of the view in which this is sent.
+        /// The sender's view. A receiver in another view ignores the message.
         view: u64,
         /// The last committed update.
         committed: Lsn,
     },
     /// The answer to `Follow`. It replaces all that the receiver has after `after`.
     Transfer {
-        /// The number of the view in which this is sent.
+        /// The sender's view. A receiver in another view ignores the message.
         view: u64,
         /// The position before the first of the updates.
         after: Lsn,
@@ -127,7 +127,7 @@ pub enum Message<K = Key, V = Value> {
     },
     /// The next updates, from the upstream neighbour.
     Replicate {
-        /// The number of the view in which this is sent.
+        /// The sender's view. A receiver in another view ignores the message.
         view: u64,
         /// In the order of the log, without gaps.
         updates: Vec<Update<K, V>>,
@@ -137,21 +137,21 @@ pub enum Message<K = Key, V = Value> {
     /// To the upstream neighbour: all updates up to this one are durable here and further
     /// downstream.
     Ack {
-        /// The number of the view in which this is sent.
+        /// The sender's view. A receiver in another view ignores the message.
         view: u64,
         /// The last such update.
         lsn: Lsn,
     },
     /// Reports to the view service that the joining server is up to date.
     Ready {
-        /// The number of the view in which this is sent.
+        /// The sender's view. A receiver in another view ignores the message.
         view: u64,
         /// The joining server.
         node: NodeId,
     },
     /// A server of a chain passes a read on to the tail, which then answers the client.
     Query {
-        /// The number of the view in which this is sent.
+        /// The sender's view. A receiver in another view ignores the message.
         view: u64,
         /// The client's request.
         request: RequestId,
