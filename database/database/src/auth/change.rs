@@ -64,7 +64,7 @@ pub enum UserChange {
     },
     /// Take a role from a user.
     RevokeRole {
-        /// The name of a user who exists. [`ROOT`] keeps that role while authentication is enabled.
+        /// The name of a user who exists. With authentication, [`ROOT`] must keep the role [`ROOT`].
         user: String,
         /// The name of a role that this user has.
         role: String,

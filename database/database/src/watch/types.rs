@@ -85,7 +85,7 @@ pub enum WatchOutput {
     Progress {
         /// The watch; `None` for the whole stream.
         id: Option<WatchId>,
-        /// Later outputs of the watch, or of the stream, have only events after this revision.
+        /// The watch, or each watch that the stream has now, gets only later events from here on.
         revision: Revision,
     },
 }

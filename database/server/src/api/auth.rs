@@ -96,7 +96,7 @@ impl<B: MemberApi> AuthService<B> {
         Ok(pb::AuthUserGetResponse { header, roles: user.roles.iter().cloned().collect() })
     }
 
-    /// The names of all users. With authentication, only root may read them.
+    /// The names of all users. With authentication, this needs the role root.
     pub async fn user_list(&self, _: pb::AuthUserListRequest) -> Result<pb::AuthUserListResponse, Status> {
         let (header, state) = self.users_for(|_, _| false).await?;
         Ok(pb::AuthUserListResponse { header, users: state.users().map(str::to_owned).collect() })
@@ -140,7 +140,7 @@ impl<B: MemberApi> AuthService<B> {
         Ok(pb::AuthRoleGetResponse { header, perm: permissions.collect() })
     }
 
-    /// The names of all roles. With authentication, only root may read them.
+    /// The names of all roles. With authentication, this needs the role root.
     pub async fn role_list(&self, _: pb::AuthRoleListRequest) -> Result<pb::AuthRoleListResponse, Status> {
         let (header, state) = self.users_for(|_, _| false).await?;
         Ok(pb::AuthRoleListResponse { header, roles: state.roles().map(str::to_owned).collect() })
