@@ -168,9 +168,6 @@ async fn try_start(
     threads: Threads,
     listener: Option<Listener>,
 ) -> Result<Result<Running, ServeError>, Failure> {
-    if let Some(directory) = &config.wal_dir {
-        wal_dir::link(&config.data_dir, directory)?;
-    }
     let Prepared { options, member, mut listeners, metrics } = prepare(config, threads)?;
     listeners.extend(listener);
     expiry::watch(config, &metrics);
@@ -190,7 +187,7 @@ struct Prepared {
 }
 
 /// Fails if the member's settings, files or client ports would refuse its start, or if `bind_others`
-/// fails. It leaves the data directory alone, and closes all sockets again.
+/// fails. It changes none of the member's data, and closes all sockets again.
 pub fn check_start<T>(
     config: &ServeConfig,
     threads: Threads,
@@ -205,8 +202,11 @@ pub fn check_start<T>(
     Ok(())
 }
 
-/// Reads the files that the settings name, and binds the client ports.
+/// Finds the log, reads the files that the settings name, and binds the client ports.
 fn prepare(config: &ServeConfig, threads: Threads) -> Result<Prepared, Failure> {
+    if let Some(directory) = &config.wal_dir {
+        wal_dir::link(&config.data_dir, directory)?;
+    }
     let mut options = options(config)?;
     // The limit on open files may allow fewer connections and threads than are wanted.
     let wanted =

@@ -251,6 +251,7 @@ fn a_forced_start_that_cannot_serve_changes_nothing() {
         (format!("--listen-metrics-urls http://{taken}"), "change --listen-metrics-urls"),
         (format!("--web-listen http://{taken}"), "change --web-listen"),
         ("--audit-log a.etcd/member".to_owned(), "--audit-log"),
+        ("--wal-dir elsewhere".to_owned(), "this member's log is in"),
     ] {
         let mut refused = start(&machine, 0, &format!("{FORCE} {flags}"));
         refused.wait_for_words(words);

@@ -50,7 +50,7 @@ impl Association {
         self.reach != 0
     }
 
-    /// Its stratum: the number of hops to its reference clock, by its last answer.
+    /// Its stratum by its last answer: 1 with a reference clock, and one more for each further hop.
     pub fn stratum(&self) -> u8 {
         self.stratum
     }

@@ -80,7 +80,7 @@ pub struct Reading {
     /// The true time is within `time ± error`, if more than half of the usable servers are correct.
     /// `None` while the clock is not synchronized.
     pub error: Option<Duration>,
-    /// The stratum: the number of hops to a reference clock.
+    /// It is 1 for a server with a reference clock, and one more for each further hop.
     pub stratum: u8,
 }
 
