@@ -186,13 +186,17 @@ struct Prepared {
     metrics: Metrics,
 }
 
-/// Fails if the member's settings, files or client ports would refuse its start, or if `bind_others`
-/// fails. It changes none of the member's data, and closes all sockets again.
-pub fn check_start<T>(
+/// With `--force-new-cluster`, this fails if the member's settings, files or client ports would
+/// refuse its start, or if `bind_others` fails. It changes none of the member's data, and closes all
+/// sockets again.
+pub fn check_forced_start<T>(
     config: &ServeConfig,
-    threads: Threads,
     bind_others: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<(), Failure> {
+    if !config.force_new_cluster {
+        return Ok(());
+    }
+    let threads = Threads::new(1, config.initial_cluster.len());
     // Sockets can only be bound within a runtime.
     let runtime = threads.runtime()?;
     let _entered = runtime.enter();

@@ -71,9 +71,9 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
         loaded = load()?;
     }
     // A take-over has acted on the flag itself.
-    if !is_taken_over && loaded.config.force_new_cluster {
+    if !is_taken_over {
         // The other members cannot be taken back, so whatever can refuse the start comes first.
-        serving::check_start(&loaded.config, threads(&loaded.config), || web_port(&loaded.config))?;
+        serving::check_forced_start(&loaded.config, || web_port(&loaded.config))?;
         loaded.notes.extend(serving::force_new_cluster(&loaded.config)?.map(str::to_owned));
     }
     for message in &loaded.notes {
@@ -116,10 +116,6 @@ fn end_removed(config: &ServeConfig) -> Exit {
     Exit::Fine
 }
 
-fn threads(config: &ServeConfig) -> serving::Threads {
-    serving::Threads::new(1, config.initial_cluster.len())
-}
-
 /// Binds the port of the web pages, if the member has one.
 fn web_port(config: &ServeConfig) -> Result<Option<Port>, Failure> {
     config.web.as_ref().map(|web| Port::of_member(config, web)).transpose()
@@ -127,7 +123,7 @@ fn web_port(config: &ServeConfig) -> Result<Option<Port>, Failure> {
 
 /// Serves until the process receives a signal to stop.
 fn start(config: ServeConfig) -> Result<Exit, Failure> {
-    let threads = threads(&config);
+    let threads = serving::Threads::new(1, config.initial_cluster.len());
     serving::run(threads, async |shutdown| {
         let name = config.name.clone();
         let port = web_port(&config)?;
