@@ -166,7 +166,11 @@ impl Archive {
 /// Repeats a call while the members elect a leader, or have yet to find each other.
 async fn answer<T>(mut call: impl AsyncFnMut() -> Result<Response<T>, Status>) -> T {
     wait_for("an answer", async || match soon(call()).await {
-        Err(status) if status.code() == Code::Unavailable => None,
+        Err(status) if status.code() == Code::Unavailable => {
+            // The output of a failed test then says why it has waited.
+            println!("{} is unavailable: {}", std::any::type_name::<T>(), status.message());
+            None
+        }
         answered => Some(answered.expect("the call succeeds").into_inner()),
     })
     .await
