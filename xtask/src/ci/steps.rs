@@ -135,7 +135,7 @@ pub const STEPS: &[Step] = &[
     step(Processes, "interop", 6, "etcdctl gets the same results as from etcd")
         .runs("xtask interop --short --suites none --program <synod>")
         .needs(&[ETCD, ETCDCTL]),
-    step(Processes, "clients", 12, "the test suites of public etcd clients pass")
+    step(Processes, "clients", 25, "the test suites of public etcd clients pass")
         .runs("xtask interop --short --program <synod>")
         .needs(&[ETCD, ETCDCTL, IP, PYTHON])
         .after_changes(&["database/", "lib/grpc/", "lib/storage/", "xtask/src/interop/"]),
