@@ -38,9 +38,7 @@ pub fn link(data_dir: &Path, wal_dir: &Path) -> Result<(), Failure> {
         // Creating `wanted` has created `member/wal`, so the flag names the usual place.
         return Ok(());
     }
-    let mut entries = fs::read_dir(&wanted).map_err(|error| failed(&wanted, &error))?;
-    // The directory must be empty, except for `lost+found`, which a fresh file system has.
-    if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != "lost+found")) {
+    if has_files(&wanted).map_err(|error| failed(&wanted, &error))? {
         return Err(Failure::usage(format!(
             "--wal-dir {}: expected an empty directory for the log of a new member, found files in it. If this member \
              has lost its data directory, empty this one too, and the member copies the data from the others",
@@ -50,9 +48,26 @@ pub fn link(data_dir: &Path, wal_dir: &Path) -> Result<(), Failure> {
     symlink(&wanted, &link).map_err(|error| failed(&link, &error))
 }
 
-/// The failure for a log that is at `place` instead of `wanted`, with the commands to move it.
+/// Whether a directory has anything but `lost+found`, which a fresh file system has.
+fn has_files(directory: &Path) -> io::Result<bool> {
+    let mut entries = fs::read_dir(directory)?;
+    Ok(entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != "lost+found")))
+}
+
+/// The failure for a log that is at `place` instead of `wanted`. It has the commands to move the
+/// log only if they would overwrite nothing.
 fn is_elsewhere(link: &Path, place: &Path, wanted: &Path) -> Failure {
+    let is_free = match has_files(wanted) {
+        Ok(has_files) => !has_files,
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    };
     let [link, place, wanted] = [link, place, wanted].map(quoted);
+    if !is_free {
+        return Failure::usage(format!(
+            "--wal-dir {wanted}: this member's log is in {place}, so name that directory. To move the log, name \
+             an empty one: {wanted} may have the log of another member"
+        ));
+    }
     Failure::usage(format!(
         "--wal-dir {wanted}: this member's log is in {place}. To move it, run `mkdir -p {wanted} && cp -a {place}/. {wanted}/ && \
          mv {link} {link}.old && ln -s {wanted} {link}`, start the member, and then delete the old copy"
@@ -92,6 +107,12 @@ mod tests {
         fs::write(data.join("member/wal/1.wal"), "votes").expect("the log is there");
         assert!(one.join("1.wal").exists(), "expected the log in the given directory");
         link(&data, &one).expect("the next start");
+
+        let foreign = folder.path().join("foreign");
+        fs::create_dir(&foreign).expect("a directory");
+        fs::write(foreign.join("1.wal"), "other votes").expect("another member's log");
+        let told = refusal(&foreign);
+        assert!(told.contains("the log of another member") && !told.contains("cp -a"), "{told}");
 
         let told = refusal(&other);
         let commands = told.split('`').nth(1).expect("commands between backquotes");
