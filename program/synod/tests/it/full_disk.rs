@@ -44,6 +44,15 @@ fn delete_and_compact(machine: &Machine, prefix: &str) {
     machine.ok(&format!("synod compaction --physical --command-timeout 60s {revision}"));
 }
 
+fn defragment_and_put(machine: &Machine) {
+    machine.ok("synod defrag");
+    // The old files go in the background, once no view of the store has them.
+    wait_for(|| match machine.run("synod alarm disarm; synod put after 1") {
+        (0, ..) => Ok(()),
+        (_, _, errors) => Err(errors),
+    });
+}
+
 fn has_alarm(machine: &Machine) -> bool {
     machine.ok("synod alarm list").contains("NOSPACE")
 }
@@ -59,7 +68,7 @@ fn puts_are_refused_before_the_disk_is_full() {
     drop(member);
     let _member = start(&machine);
     delete_and_compact(&machine, "k0");
-    machine.ok("synod defrag; synod alarm disarm; synod put after 1");
+    defragment_and_put(&machine);
 }
 
 // Guarantee (store): After puts of small values have raised `NOSPACE`, all of them can be deleted
@@ -74,7 +83,7 @@ fn the_alarm_leaves_room_for_the_deletion_of_small_values() {
         format!(r#"(echo; {values} | awk "{{print \"put k$n/\" NR, \$0}}"; echo; echo) | synod txn >out"#);
     machine.fails(&format!("for n in $(seq 2000); do {txn}; done"), 1, REFUSED);
     delete_and_compact(&machine, "k");
-    machine.ok("synod defrag; synod alarm disarm; synod put after 1");
+    defragment_and_put(&machine);
 }
 
 // Guarantee (store): On a disk that another program has filled, a member starts, deletes and
