@@ -117,7 +117,7 @@ impl Archive {
             answer(async || maintenance.clone().hash_kv(pb::HashKvRequest { revision: newest }).await).await;
         assert_eq!(recorded["hash"], found.hash);
         assert_eq!(recorded["compact_revision"], found.compact_revision);
-        let compacted = soon(kv.clone().range(range(found.compact_revision - 1))).await;
+        let compacted = outcome(async || kv.clone().range(range(found.compact_revision - 1)).await).await;
         assert_eq!(compacted.err().map(|status| status.code()), Some(Code::OutOfRange));
 
         let leases = LeaseClient::new(channel.clone());
@@ -163,15 +163,20 @@ impl Archive {
     }
 }
 
+/// The response to a call that must succeed.
+async fn answer<T>(call: impl AsyncFnMut() -> Result<Response<T>, Status>) -> T {
+    outcome(call).await.expect("the call succeeds")
+}
+
 /// Repeats a call while the members elect a leader, or have yet to find each other.
-async fn answer<T>(mut call: impl AsyncFnMut() -> Result<Response<T>, Status>) -> T {
+async fn outcome<T>(mut call: impl AsyncFnMut() -> Result<Response<T>, Status>) -> Result<T, Status> {
     wait_for("an answer", async || match soon(call()).await {
         Err(status) if status.code() == Code::Unavailable => {
             // The output of a failed test then says why it has waited.
             println!("{} is unavailable: {}", std::any::type_name::<T>(), status.message());
             None
         }
-        answered => Some(answered.expect("the call succeeds").into_inner()),
+        answered => Some(answered.map(Response::into_inner)),
     })
     .await
 }
