@@ -47,10 +47,8 @@ fn delete_and_compact(machine: &Machine, prefix: &str) {
 fn defragment_and_put(machine: &Machine) {
     machine.ok("synod defrag");
     // The old files go in the background, once no view of the store has them.
-    wait_for(|| match machine.run("synod alarm disarm; synod put after 1") {
-        (0, ..) => Ok(()),
-        (_, _, errors) => Err(errors),
-    });
+    wait_until(|| !has_alarm(machine));
+    machine.ok("synod put after 1");
 }
 
 fn has_alarm(machine: &Machine) -> bool {
