@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use synod_machine::{Context, NodeId};
 
-use super::{Contradiction, Entry, EntryId, Event, Fx, Index, Message, Payload, Raft};
+use super::{Contradiction, Entry, EntryId, Fx, Index, Message, Payload, Raft};
 
 impl Raft {
     pub(super) fn on_append(
@@ -124,11 +124,11 @@ impl Raft {
         let known = entries.iter().take_while(|entry| self.log.matches(entry.id())).count();
         entries.drain(..known);
         let Some(first) = entries.first() else { return };
-        let EntryId { index, term } = first.id();
-        if index <= self.log.last().index {
-            self.truncate_log(index, fx);
+        let first = first.id();
+        if first.index <= self.log.last().index {
+            self.truncate_log(first, fx);
         }
-        if term < self.log.last().term {
+        if first.term < self.log.last().term {
             // Only the flaw `append_without_check` gets here.
             return;
         }
@@ -137,24 +137,6 @@ impl Raft {
         if self.log.configuration_index() != before {
             self.follow_configuration(cx, fx);
         }
-    }
-
-    /// Removes the entries from `index` on, which the log must have.
-    fn truncate_log(&mut self, index: Index, fx: &mut Fx) {
-        assert!(!self.is_leader(), "expected a follower to cut its log, found the leader of {}", self.term);
-        assert!(index > self.commit, "expected to cut after the commit at {}, found {index}", self.commit);
-
-        let kept = index.previous();
-        let before = self.log.configuration_index();
-        fx.note("raft.truncated", self.log.last().index.0 - kept.0);
-        self.log.truncate(index);
-        if self.log.configuration_index() != before {
-            fx.emit(Event::Configured(self.log.configuration().clone()));
-        }
-
-        let last = self.log.last().index;
-        assert!(last == kept, "expected a log that was cut to {kept}, found one up to {last}");
-        self.assert_log_is_whole();
     }
 
     pub(super) fn on_heartbeat(

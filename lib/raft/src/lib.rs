@@ -31,9 +31,9 @@
 //!   repeated: `timing.rs`.
 //! - **A leader of more than five members saves messages**: `read_rounds.rs`, `learner_delay.rs`.
 //!
-//! `log.rs` is the log in memory, `progress.rs` a leader's view of each follower, `wire.rs` the
-//! binary format, `invariants.rs` the guarantees below as functions, and `checks.rs` the part of
-//! them that a running node checks.
+//! `log.rs` is the log in memory, and `removal.rs` has the functions that remove its entries.
+//! `progress.rs` is a leader's view of each follower, `wire.rs` the binary format, `invariants.rs`
+//! the guarantees below as functions, and `checks.rs` the part of them that a running node checks.
 //!
 //! # What is guaranteed
 //!
@@ -163,6 +163,7 @@ mod read;
 mod read_rounds;
 mod recovery;
 mod released;
+mod removal;
 pub mod replicated_log;
 mod replication;
 mod restore;

@@ -25,6 +25,7 @@ use super::{
     Term, Transfer, Write,
 };
 use crate::credible::credible_max;
+use crate::removal::DurablyApplied;
 
 /// A snapshot that is being installed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -266,30 +267,6 @@ impl Raft {
         self.installing.as_ref().is_some_and(SnapshotInstall::is_at_last_chunk)
     }
 
-    /// Makes the log begin after `point`, in memory and on disk. Later entries stay if the log
-    /// contained `point`.
-    pub(super) fn reset_log(&mut self, point: SnapshotMeta, fx: &mut Fx) {
-        let included = point.last_included();
-        assert!(
-            included.term <= self.term,
-            "expected a snapshot up to {}, found {}",
-            self.term,
-            included.term
-        );
-        assert!(
-            included.index >= self.commit || !self.checks_itself(),
-            "expected a snapshot that includes the commit at {}, found one at {}",
-            self.commit,
-            included.index
-        );
-
-        let keeps_later_entries = self.log.rebase(point);
-        let found = self.log.base();
-        assert!(found == included, "expected a log that begins after {included:?}, found {found:?}");
-        let base = self.log.base_meta();
-        self.write_base(if keeps_later_entries { Write::Base(base) } else { Write::Reset(base) }, fx);
-    }
-
     /// Removes the entries up to `point`, which the state machine durably includes, except for a
     /// tail.
     pub(super) fn compact(&mut self, id: RequestId, point: &SnapshotMeta, fx: &mut Fx) {
@@ -309,7 +286,7 @@ impl Raft {
         }
         if base > self.log.base().index {
             fx.note("raft.compacted", base.0 - self.log.base().index.0);
-            self.compact_log(base, fx);
+            self.compact_log(base, DurablyApplied(point.index), fx);
         }
         fx.reply(id, Reply::Completed);
     }
@@ -320,18 +297,9 @@ impl Raft {
     pub fn drop_first_entry(&mut self, fx: &mut Fx) {
         let first = Index(1);
         if self.log.base().index < first && self.commit >= first {
-            self.compact_log(first, fx);
+            // The caller vouches for the state machine, as with a request to compact.
+            self.compact_log(first, DurablyApplied(first), fx);
         }
-    }
-
-    /// Removes the entries up to `base`, in memory and on disk.
-    fn compact_log(&mut self, base: Index, fx: &mut Fx) {
-        assert!(base <= self.commit, "expected to compact up to the commit at {}, found {base}", self.commit);
-        let last = self.log.last();
-        self.log.compact(base);
-        let found = self.log.last();
-        assert!(found == last, "expected a compacted log that still ends at {last:?}, found {found:?}");
-        self.write_base(Write::Base(self.log.base_meta()), fx);
     }
 
     /// The highest base at which the log still serves all followers that receive a snapshot or

@@ -97,14 +97,34 @@ const ACTS: &[Act] = &[
         ],
         is_in_manual: true,
     },
+    Act { calls: &["directory.remove("], callers: &["lib/storage/src/wal/removal.rs"], is_in_manual: true },
     Act {
-        calls: &["directory.remove("],
-        callers: &["lib/storage/src/wal/log.rs", "lib/storage/src/wal/segment_pool.rs"],
+        calls: &["RetiredSegment::if_", "UnneededFile::Spare("],
+        callers: &["lib/storage/src/wal/log.rs", "lib/storage/src/wal/removal.rs"],
         is_in_manual: true,
     },
     Act {
         calls: &["self.log.truncate(", "self.log.compact(", "self.log.rebase("],
-        callers: &["lib/raft/src/follower.rs", "lib/raft/src/snapshot.rs"],
+        callers: &["lib/raft/src/removal.rs"],
+        is_in_manual: true,
+    },
+    Act {
+        calls: &[".truncate_log(", ".compact_log(", ".reset_log("],
+        callers: &["lib/raft/src/follower.rs", "lib/raft/src/restore.rs", "lib/raft/src/snapshot.rs"],
+        is_in_manual: true,
+    },
+    Act {
+        calls: &["fx.forget("],
+        callers: &["database/database/src/node/mod.rs", "lib/raft/src/lib.rs", "lib/raft/src/node.rs"],
+        is_in_manual: true,
+    },
+    Act {
+        calls: &["directory.rename(", "file.set_size("],
+        callers: &[
+            "lib/storage/src/wal/log.rs",
+            "lib/storage/src/wal/remains.rs",
+            "lib/storage/src/wal/segment_pool.rs",
+        ],
         is_in_manual: true,
     },
     Act { calls: &["replace_damaged(&**"], callers: &["database/datadir/src/open.rs"], is_in_manual: true },
@@ -127,7 +147,7 @@ const ACTS: &[Act] = &[
         is_in_manual: true,
     },
     Act {
-        calls: &["holdings.drop_partial(", "holdings.abandon(", "store.clear_step(", "store.bump_revision("],
+        calls: &["holdings.give_up(", "store.clear_step(", "store.bump_revision("],
         callers: &[
             "database/database/src/replica/restore.rs",
             "database/database/src/replica/sharding/copies.rs",

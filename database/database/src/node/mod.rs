@@ -339,7 +339,7 @@ impl Node {
     }
 
     /// Truncates the log to the writes that Raft still needs.
-    fn truncate_log(&mut self, fx: &mut Effects<'_, Node>) {
+    fn forget_old_writes(&mut self, fx: &mut Effects<'_, Node>) {
         let needed = self.log.needed;
         if needed <= self.truncated {
             return;
@@ -402,7 +402,7 @@ impl Machine for Node {
                 fx.hold(ticket, |fx| self.act(cx, input, fx));
             }
         }
-        self.truncate_log(fx);
+        self.forget_old_writes(fx);
         let is_unsynced = self.log.last > self.durable;
         self.group.detector.end_step(cx.now, is_unsynced);
     }

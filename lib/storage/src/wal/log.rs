@@ -22,9 +22,8 @@ use super::format::{
 };
 
 use super::recovery::{LogFiles, Recovered};
-use super::segment_pool::{
-    PREPARING_NAME, SegmentPipeline, SegmentPool, leftover_name, segment_name, spare_name,
-};
+use super::removal::{self, RetiredSegment, UnneededFile};
+use super::segment_pool::{SegmentPipeline, SegmentPool, leftover_name, segment_name, spare_name};
 use crate::Progress;
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -202,10 +201,9 @@ impl Log {
         // as a whole.
         let mut segments: VecDeque<SegmentHeader> = files.headers.into();
         if let Some((old, old_file)) = previous {
-            let has_no_records = old.first == next;
-            if has_no_records {
+            if let Some(empty) = RetiredSegment::if_empty(&old, next) {
                 segments.pop_back();
-                pool.retiring.push_back(old.sequence);
+                pool.retiring.push_back(empty);
             } else {
                 let cut = end.next_multiple_of(BLOCK_BYTES) as u64;
                 old_file.set_size(cut).map_err(LogError::io("cutting the last segment"))?;
@@ -347,14 +345,16 @@ impl Log {
             return Ok(());
         }
         // A segment's records end where those of the next one begin.
-        let mut sequences = Vec::new();
-        while self.segments.get(1).is_some_and(|second| second.first <= before) {
-            let oldest = self.segments.pop_front().expect("there are two segments");
-            sequences.push(oldest.sequence);
+        let mut retired = Vec::new();
+        while let Some(second) = self.segments.get(1)
+            && let Some(oldest) = RetiredSegment::if_forgotten(&self.segments[0], second.first, before)
+        {
+            self.segments.pop_front();
+            retired.push(oldest);
         }
 
-        if !sequences.is_empty() {
-            self.pipeline.retire(sequences, self.segments[0].sequence);
+        if !retired.is_empty() {
+            self.pipeline.retire(retired, self.segments[0].sequence);
         }
         Ok(())
     }
@@ -599,7 +599,7 @@ fn gather_spares(
     files: &LogFiles,
 ) -> io::Result<Vec<String>> {
     if files.preparing {
-        directory.remove(PREPARING_NAME)?;
+        removal::remove(directory, UnneededFile::Preparing)?;
     }
     for sequence in &files.later {
         directory.rename(&segment_name(*sequence), &leftover_name(*sequence))?;
@@ -621,7 +621,7 @@ fn gather_spares(
         if whole && spares.len() < options.spares_max.max(1) {
             spares.push(name);
         } else {
-            directory.remove(&name)?;
+            removal::remove(directory, UnneededFile::Spare(*sequence))?;
         }
     }
     Ok(spares)

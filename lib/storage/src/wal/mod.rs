@@ -137,6 +137,8 @@ mod recovery;
 #[cfg(feature = "log")]
 mod remains;
 #[cfg(feature = "log")]
+mod removal;
+#[cfg(feature = "log")]
 mod segment_pool;
 
 pub use format::{LogId, RecordNumber};

@@ -27,6 +27,7 @@
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, write_blocks};
 use super::extent::Extent;
+use super::removal::{self, RetiredSegment, UnneededFile};
 use crate::Progress;
 
 use std::collections::VecDeque;
@@ -79,9 +80,8 @@ pub(super) struct SegmentPool {
     pub spares_max: usize,
     /// The names of prepared files that are not in use.
     pub spares: Vec<String>,
-    /// The sequences of the retired segments that are still to be removed or recycled, oldest
-    /// first.
-    pub retiring: VecDeque<u64>,
+    /// The retired segments that are still to be removed or recycled, oldest first.
+    pub retiring: VecDeque<RetiredSegment>,
     /// Set when the log is dropped. Interrupts the preparation of a segment.
     pub stop: Arc<AtomicBool>,
     /// Shows that the work advances. Each task and each written piece of zeros counts as a step.
@@ -126,7 +126,7 @@ impl SegmentPool {
         if self.retiring.len() != 1 {
             return None;
         }
-        let name = segment_name(self.retiring[0]);
+        let name = segment_name(self.retiring[0].sequence());
         let size = self.directory.open_to_read(&name).and_then(|file| file.size()).ok()?;
         (size == self.segment_bytes).then_some(name)
     }
@@ -136,7 +136,7 @@ impl SegmentPool {
         if written.is_err() {
             // The file must not take space on a full disk. If this fails, the next attempt
             // truncates it.
-            let _ = self.directory.remove(PREPARING_NAME);
+            let _ = removal::remove(&*self.directory, UnneededFile::Preparing);
         }
         written
     }
@@ -159,20 +159,20 @@ impl SegmentPool {
     }
 
     /// Retires these segments. The log then begins with the segment `first`.
-    fn forget(&mut self, sequences: Vec<u64>, first: u64) {
+    fn forget(&mut self, segments: Vec<RetiredSegment>, first: u64) {
         self.extent.first = first;
         // An extent that begins too early does no harm, and the next segment writes it again.
         let _ = self.extent.write(&*self.directory);
-        self.retiring.extend(sequences);
+        self.retiring.extend(segments);
         self.dispose_of_retired(RETIRED_KEPT);
     }
 
     /// Removes or recycles retired segments except the newest `keep`, until a step fails.
     fn dispose_of_retired(&mut self, keep: usize) {
         while self.retiring.len() > keep
-            && let Some(sequence) = self.retiring.front().copied()
+            && let Some(segment) = self.retiring.front().copied()
         {
-            if self.recycle_or_remove(sequence).is_err() {
+            if self.recycle_or_remove(segment).is_err() {
                 return;
             }
             self.retiring.pop_front();
@@ -180,9 +180,9 @@ impl SegmentPool {
     }
 
     /// Turns a segment into a spare or removes it, and makes that durable.
-    fn recycle_or_remove(&mut self, sequence: u64) -> io::Result<()> {
-        let name = segment_name(sequence);
-        let spare = spare_name(sequence);
+    fn recycle_or_remove(&mut self, segment: RetiredSegment) -> io::Result<()> {
+        let name = segment_name(segment.sequence());
+        let spare = spare_name(segment.sequence());
         let has_right_size = match self.directory.open_to_read(&name) {
             // An earlier attempt has removed the name, and could not make that durable.
             Err(error) if error.kind() == io::ErrorKind::NotFound => return self.directory.sync(),
@@ -192,7 +192,7 @@ impl SegmentPool {
             self.directory.rename(&name, &spare)?;
             self.spares.push(spare);
         } else {
-            self.directory.remove(&name)?;
+            removal::remove(&*self.directory, UnneededFile::Retired(segment))?;
         }
         self.directory.sync()
     }
@@ -203,7 +203,7 @@ pub(super) enum Task {
     /// Prepare the segment with this sequence.
     Prepare(u64),
     /// Retire these segments. The log then begins with the segment `first`.
-    Retire { sequences: Vec<u64>, first: u64 },
+    Retire { segments: Vec<RetiredSegment>, first: u64 },
 }
 
 /// Gives the log its next segments. Prepares them in a thread, or when they are requested.
@@ -244,7 +244,7 @@ impl SegmentPipeline {
                         // An error means that the log was dropped and does not need the segment.
                         let _ = outgoing.send(pool.prepare(sequence));
                     }
-                    Task::Retire { sequences, first } => pool.forget(sequences, first),
+                    Task::Retire { segments, first } => pool.forget(segments, first),
                 }
                 pool.progress.step();
                 pool.progress.set_work(false);
@@ -312,12 +312,12 @@ impl SegmentPipeline {
     }
 
     /// Retires segments, given oldest first. The log then begins with the segment `first`.
-    pub fn retire(&mut self, sequences: Vec<u64>, first: u64) {
+    pub fn retire(&mut self, segments: Vec<RetiredSegment>, first: u64) {
         match self {
-            SegmentPipeline::Inline { pool, .. } => pool.forget(sequences, first),
+            SegmentPipeline::Inline { pool, .. } => pool.forget(segments, first),
             SegmentPipeline::Background { tasks: Some(tasks), .. } => {
                 // If the thread has died, the files stay until the log is opened again.
-                let _ = tasks.send(Task::Retire { sequences, first });
+                let _ = tasks.send(Task::Retire { segments, first });
             }
             SegmentPipeline::Background { tasks: None, .. } => {}
         }

@@ -54,7 +54,7 @@ use synod_raft::Index;
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{FirstOutcome, RepairAnswer, RepairStep, Revision, Tolerance};
 
-use self::failed_questions::{FailedQuestions, Responses};
+use self::failed_questions::{FailedQuestions, RefusedByAll, Responses};
 use self::others::peers;
 pub use self::report::DamageReport;
 use self::retries::Retries;
@@ -481,19 +481,22 @@ impl Questions {
     fn postpone(&mut self, now: Mono, host: &mut impl Host, asked: &Asked) {
         let store = host.store_mut();
         self.failed_questions.note(&asked.responses);
-        let mut may_give_up = false;
+        let mut proof = None;
         // Held history is compacted, but retained for a backup, a standby or a copy. If all members
         // keep refusing a part of it, the store gives it up as far as the end of that hole.
         if store.asks_for_held_history() {
-            may_give_up =
-                self.failed_questions.note_held_history(now, name_of(&asked.question), &asked.responses);
+            proof = self.failed_questions.note_held_history(now, name_of(&asked.question), &asked.responses);
         }
-        if !may_give_up {
-            store.postpone_repair();
-            return;
+        match proof {
+            Some(proof) => self.give_up_held_history(host, proof),
+            None => store.postpone_repair(),
         }
+    }
 
-        if let Ok(Some(revision)) = unless_damaged(store.postpone_refused_repair()) {
+    /// Gives up the held history that the open question is about, unless the store may still be
+    /// able to read it.
+    fn give_up_held_history(&mut self, host: &mut impl Host, _proof: RefusedByAll) {
+        if let Ok(Some(revision)) = unless_damaged(host.store_mut().postpone_refused_repair()) {
             self.totals.history_given_up_below = Some(revision);
             // The members must refuse each further hole for some time too, and that time begins
             // only when they are asked about it. A long pause between rounds would only add to the

@@ -27,7 +27,7 @@ use super::upkeep::persist_holdings;
 use crate::node::Node;
 use crate::replica::base::Base;
 use crate::replica::failure::expect_engine;
-use crate::replica::state::State;
+use crate::replica::state::{DropProof, State};
 use crate::shard_map::messages::{Request, Response};
 use crate::shard_map::{CopyProgress, SpanSet};
 use crate::{ShardFlaw, ShardingConfig};
@@ -405,7 +405,8 @@ impl Copies {
         copy.failed_sources.clear();
         copy.awaits_tick = true;
         if must_start_over {
-            base.state.holdings.drop_partial(&mut base.state.store, &SpanSet::from_iter([span]));
+            let keys = SpanSet::from_iter([span]);
+            base.state.holdings.give_up(&mut base.state.store, &keys, DropProof::Unfinished);
             expect_engine(base.state.store.flush());
         }
         // A shard without a source makes room for another one.

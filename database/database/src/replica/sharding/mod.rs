@@ -87,7 +87,7 @@ use self::upkeep::{may_clear, may_take_census, persist_holdings};
 use super::base::Base;
 use super::batch::AbandonedRange;
 use super::failure::{Damaged, expect_engine};
-use super::state::State;
+use super::state::{DropProof, State};
 use crate::auth::Caller;
 use crate::change::ChangeName;
 use crate::node::{Done, Node};
@@ -293,7 +293,7 @@ impl Sharding {
         // *partial* spans, which are the keys of unfinished copies.
         let may_have_copies = is_news || !holdings.partial_in(&Span::ALL).is_empty();
         if map.is_divided() && may_have_copies && store.damage().has_gaps {
-            holdings.drop_partial(store, &SpanSet::all());
+            holdings.give_up(store, &SpanSet::all(), DropProof::Unfinished);
             self.copies.abandon(&Span::ALL);
             expect_engine(store.flush());
         }

@@ -44,6 +44,18 @@ pub(in crate::replica) struct PersistedKeys {
     pub held: SpanSet,
 }
 
+/// Why a member may give up keys.
+#[derive(Clone, Copy)]
+pub(in crate::replica) enum DropProof<'a> {
+    /// Only unfinished copies are given up. No read uses them, and the held keys stay.
+    Unfinished,
+    /// The committed map does not name this member for any of the keys.
+    Reassigned { map: &'a ShardMap, me: NodeId },
+    /// An operator has abandoned the keys at the revision `at`. This member has no version of them
+    /// after the revision `seen`.
+    Abandoned { seen: Revision, at: Revision },
+}
+
 impl Holdings {
     /// Reads the holdings of a store that is durable up to this entry.
     pub fn load<K: Kv>(&mut self, store: &Store<K>, index: Index) -> Result<(), StoreError> {
@@ -89,7 +101,8 @@ impl Holdings {
         // shards are dropped.
         self.add_partial(&self.held.without(&held), store.revision());
         self.set_held(store, held);
-        self.drop_partial(store, &SpanSet::all().without(&own().collect()));
+        let foreign = SpanSet::all().without(&own().collect());
+        self.give_up(store, &foreign, DropProof::Reassigned { map, me });
     }
 
     /// Makes the held keys partial, because the store has skipped the entries after a revision.
@@ -106,8 +119,26 @@ impl Holdings {
         self.store_unheld(store);
     }
 
-    /// Gives up the partial spans among these keys.
-    pub fn drop_partial<K: Kv>(&mut self, store: &mut Store<K>, keys: &SpanSet) {
+    /// Drops the partial spans among these keys, and the held ones too if they are abandoned. They
+    /// are then cleared in idle steps. No other function drops keys.
+    ///
+    /// # Panics
+    /// If the proof does not hold.
+    pub fn give_up<K: Kv>(&mut self, store: &mut Store<K>, keys: &SpanSet, proof: DropProof<'_>) {
+        match proof {
+            DropProof::Unfinished => {}
+            DropProof::Reassigned { map, me } => {
+                let own = map.iter().find(|(span, shard)| shard.names(me) && keys.overlaps(span));
+                let own = own.map(|(span, _)| span);
+                assert!(own.is_none(), "expected only other members' keys to give up, found {own:?}");
+            }
+            DropProof::Abandoned { seen, at } => {
+                assert!(seen < at, "expected keys from before revision {at} to give up, found {seen}");
+                let kept = self.held.without(keys);
+                self.add_partial(&self.held.without(&kept), store.revision());
+                self.set_held(store, kept);
+            }
+        }
         self.dropped = self.take_partial(keys).with(&self.dropped);
         self.store_unheld(store);
     }
@@ -120,14 +151,6 @@ impl Holdings {
         self.set_held(store, keys.with(&self.held));
         self.store_unheld(store);
         expect_engine(store.flush());
-    }
-
-    /// Gives up all that this member has of a span.
-    pub fn abandon<K: Kv>(&mut self, store: &mut Store<K>, span: &Span) {
-        let keys = SpanSet::from_iter([span.clone()]);
-        self.add_partial(&self.held.within(span), store.revision());
-        self.set_held(store, self.held.without(&keys));
-        self.drop_partial(store, &keys);
     }
 
     /// Begins to hold a span of which the store has nothing. The span has no keys and no history.
@@ -205,5 +228,38 @@ impl Holdings {
     /// Records that these keys are complete up to a revision.
     fn add_partial(&mut self, keys: &SpanSet, revision: Revision) {
         self.partial.extend(keys.spans().iter().map(|span| (span.clone(), CopyCursor::after(revision))));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_storage::kv::MemoryKv;
+
+    use super::*;
+
+    /// Gives up all keys of a member that holds them, and returns its holdings.
+    fn give_up_all(proof: DropProof<'_>) -> Holdings {
+        let mut store = Store::open(MemoryKv::new()).unwrap();
+        let mut holdings = Holdings::default();
+        holdings.load(&store, Index(0)).unwrap();
+        holdings.give_up(&mut store, &SpanSet::all(), proof);
+        holdings
+    }
+
+    #[test]
+    fn held_keys_are_dropped_only_if_they_are_abandoned() {
+        let holdings = give_up_all(DropProof::Unfinished);
+        assert_eq!(holdings.held(), &SpanSet::all());
+        assert!(!holdings.is_clearing());
+
+        let holdings = give_up_all(DropProof::Abandoned { seen: 1, at: 3 });
+        assert_eq!(holdings.held(), &SpanSet::default());
+        assert!(holdings.is_dropped(&Span::ALL));
+    }
+
+    #[test]
+    #[should_panic(expected = "expected keys from before revision 3 to give up")]
+    fn keys_from_after_an_abandonment_are_not_given_up() {
+        give_up_all(DropProof::Abandoned { seen: 3, at: 3 });
     }
 }

@@ -42,6 +42,17 @@ const TOO_EARLY: Reply = Reply::Refused(Refusal::Overloaded);
 /// The store takes no higher revision.
 const REVISION_MAX: Revision = 1 << 62;
 
+/// Why a new copy of the source may replace all keys and leases of the store.
+#[derive(Clone, Copy, Debug)]
+enum Replaceable {
+    /// The store has never been changed, and has no users.
+    Unused,
+    /// The store has only a part of an earlier copy.
+    UnfinishedCopy,
+    /// The store has a whole copy, which ends before the new one begins.
+    OlderCopy,
+}
+
 impl<K: Kv> State<K> {
     /// Whether the phase of the move, or the fence of a standby, forbids an ordinary change.
     pub(super) fn is_barred_by_move(&self, change: &Change) -> bool {
@@ -75,6 +86,11 @@ impl<K: Kv> State<K> {
         change: &MoveChange,
         batch: &mut Batch,
     ) -> Result<Reply, Damaged> {
+        // The proof is taken first, because the step changes the state that it rests on.
+        let proof = match change.step {
+            Step::Begin { compacted, .. } => self.why_replaceable(compacted),
+            _ => None,
+        };
         let reply = match &change.step {
             _ if self.is_step_outdated(change) => OUTDATED,
             // Only a standby that renews its witness names a `least` revision.
@@ -99,7 +115,8 @@ impl<K: Kv> State<K> {
 
         // This comes last, because it makes the state durable, including the session table.
         if let (Step::Begin { compacted, .. }, Reply::Completed) = (&change.step, &reply) {
-            self.empty_store(*compacted, batch);
+            let proof = proof.expect("a copy begins only in a replaceable store");
+            self.empty_store(*compacted, proof, batch);
         }
         Ok(reply)
     }
@@ -110,7 +127,7 @@ impl<K: Kv> State<K> {
             return true;
         }
         match change.step {
-            Step::Begin { compacted, .. } => !self.may_start_over(compacted),
+            Step::Begin { compacted, .. } => self.why_replaceable(compacted).is_none(),
             Step::Overtaken { compacted } => self.store.revision() >= compacted,
             Step::Fence { is_raised: true } => self.map.is_divided(),
             Step::Saved(revision) => revision != self.store.revision(),
@@ -119,14 +136,22 @@ impl<K: Kv> State<K> {
     }
 
     /// Gives up all keys and leases, for a new copy whose history begins at `compacted`.
-    fn empty_store(&mut self, compacted: Revision, batch: &mut Batch) {
+    fn empty_store(&mut self, compacted: Revision, proof: Replaceable, batch: &mut Batch) {
+        let revision = self.store.revision();
+        match proof {
+            Replaceable::Unused => assert!(revision == 1, "expected an unused store, found {revision}"),
+            Replaceable::UnfinishedCopy => {}
+            Replaceable::OlderCopy => {
+                assert!(revision < compacted, "expected a copy from before {compacted}, found {revision}");
+            }
+        }
         let least = self.store.compacted();
         assert!(compacted >= least, "expected a copy compacted at {least} or later, found {compacted}");
 
         for (id, ..) in expect_engine(self.store.present_leases()) {
             batch.applied.leases.push((id, None));
         }
-        batch.abandoned = Some(AbandonedRange { span: Span::ALL, revision_before: self.store.revision() });
+        batch.abandoned = Some(AbandonedRange { span: Span::ALL, revision_before: revision });
         self.was_emptied = true;
 
         // The emptied store is durable at once, so it needs the position of this entry first.
@@ -162,17 +187,23 @@ impl<K: Kv> State<K> {
         }
     }
 
-    /// Whether a new copy may begin at the revision `compacted`. The first copy must replace no
-    /// data of this cluster's own. A later one must begin beyond the revisions of a whole copy, so
-    /// that no revision gets other content.
-    fn may_start_over(&self, compacted: Revision) -> bool {
+    /// Why a new copy may begin at the revision `compacted`; `None` if it may not. The first copy
+    /// must replace no data of this cluster's own. A later one must begin beyond the revisions of a
+    /// whole copy, so that no revision gets other content.
+    fn why_replaceable(&self, compacted: Revision) -> Option<Replaceable> {
+        if !(self.store.compacted()..REVISION_MAX).contains(&compacted) {
+            return None;
+        }
         let revision = self.store.revision();
-        let is_first_copy = self.moving.phase == Phase::Idle;
-        let has_whole_copy = !is_first_copy && self.moving.next_page.is_none();
-        let least = if has_whole_copy { revision + 1 } else { self.store.compacted() };
-        // A store that has never been changed is at revision 1.
-        let is_unused = revision == 1 && self.auth.users().next().is_none() && !self.map.is_divided();
-        (least..REVISION_MAX).contains(&compacted) && (is_unused || !is_first_copy)
+        if self.moving.phase == Phase::Idle {
+            // A store that has never been changed is at revision 1.
+            let is_unused = revision == 1 && self.auth.users().next().is_none() && !self.map.is_divided();
+            return is_unused.then_some(Replaceable::Unused);
+        }
+        if self.moving.next_page.is_some() {
+            return Some(Replaceable::UnfinishedCopy);
+        }
+        (revision < compacted).then_some(Replaceable::OlderCopy)
     }
 
     /// Adds a page to the base, if it is the next one. An empty page ends the base.

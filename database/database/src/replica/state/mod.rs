@@ -20,7 +20,7 @@ use synod_storage::mvcc::{LeaseId, Store, StoreError};
 
 use self::cluster::Cluster;
 use self::holdings::Holdings;
-pub(super) use self::holdings::PersistedKeys;
+pub(super) use self::holdings::{DropProof, PersistedKeys};
 use self::lease_spans::LeaseSpans;
 use super::damage::FirstOutcomes;
 use super::failure::expect_engine;

@@ -13,7 +13,7 @@ use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{LeaseId, Revision, StoreError};
 
-use super::State;
+use super::{DropProof, State};
 use crate::codec::{Codec, decode_stored};
 use crate::flaws::ShardFlaw;
 use crate::node::Reply;
@@ -22,7 +22,7 @@ use crate::replica::batch::{AbandonedRange, Batch};
 use crate::replica::failure::{expect_engine, unless_damaged};
 use crate::shard_map::{
     Abandoned, Intents, META_ABANDONED, META_AUTO, META_COMPARISON, META_INTENTS, META_SHARDS, Positions,
-    ShardChange, ShardComparison, ShardMap,
+    ShardChange, ShardComparison, ShardMap, SpanSet,
 };
 use crate::{MemberChange, Query};
 
@@ -108,8 +108,8 @@ impl<K: Kv> State<K> {
         } else {
             self.holdings.fall_behind(&mut self.store, seen);
         }
-        for (span, _) in self.abandoned()?.into_iter().filter(|(_, revision)| *revision > seen) {
-            self.holdings.abandon(&mut self.store, &span);
+        for (span, at) in self.abandoned()?.into_iter().filter(|(_, at)| *at > seen) {
+            self.give_up(&span, DropProof::Abandoned { seen, at });
         }
         Ok(())
     }
@@ -200,10 +200,12 @@ impl<K: Kv> State<K> {
         }
     }
 
+    fn give_up(&mut self, span: &Span, proof: DropProof<'_>) {
+        self.holdings.give_up(&mut self.store, &SpanSet::from_iter([span.clone()]), proof);
+    }
+
     /// Gives up the keys of a range, and begins it anew without any.
     fn abandon(&mut self, span: &Span) {
-        self.holdings.abandon(&mut self.store, span);
-
         let before = self.store.revision();
         // A watch that has seen all revisions so far continues at the next one, which must be
         // compacted. So the revision rises by two, and all history before it is compacted. For
@@ -212,6 +214,7 @@ impl<K: Kv> State<K> {
         let compacted = self.store.compacted();
         assert!(compacted > before + 1, "expected a compaction beyond {before} + 1, found {compacted}");
         self.compacting = true;
+        self.give_up(span, DropProof::Abandoned { seen: before, at: self.store.revision() });
 
         let mut abandoned = expect_engine(self.abandoned());
         abandoned.retain(|(former, _)| !span.covers(former));
@@ -235,10 +238,10 @@ impl<K: Kv> State<K> {
             let is_own =
                 self.map.shards[self.map.ranks(&span)].iter().all(|shard| shard.replicas.contains(&me));
             // If the member holds keys of the span, an earlier call has done the work. Otherwise
-            // `Holdings::abandon` has only keys of an unfinished copy to drop, in case one has
-            // begun since the range was given up.
+            // there are only keys of an unfinished copy to drop, in case one has begun since the
+            // range was given up.
             if is_own && self.holdings.held().within(&span).spans().is_empty() {
-                self.holdings.abandon(&mut self.store, &span);
+                self.give_up(&span, DropProof::Unfinished);
                 while self.holdings.is_dropped(&span) {
                     self.flush();
                     self.holdings.clear_step(&mut self.store, self.config.compact_step_changes)?;

@@ -61,6 +61,9 @@ struct Statement {
     standing: Option<Standing>,
 }
 
+/// The proof that no member can supply a lost part of held history. Only this module makes one.
+pub(super) struct RefusedByAll(());
+
 impl FailedQuestions {
     pub fn round(&self) -> &Round {
         &self.round
@@ -81,20 +84,20 @@ impl FailedQuestions {
         }
     }
 
-    /// Records that the question with this `name` was about held history. Returns whether all
-    /// members have refused it for so long that the history may be given up.
-    pub fn note_held_history(&mut self, now: Mono, name: u64, responses: &Responses) -> bool {
+    /// Records that the question with this `name` was about held history. Returns the proof
+    /// for giving that history up, once all members have refused it for long enough.
+    pub fn note_held_history(&mut self, now: Mono, name: u64, responses: &Responses) -> Option<RefusedByAll> {
         let mut refusal_min = Duration::ZERO;
         for response in responses.values() {
             let Some(standing) = standing_in(response) else {
                 self.refused_since.remove(&name);
-                return false;
+                return None;
             };
             refusal_min =
                 refusal_min.max(if standing.is_sound { SOUND_REFUSAL_MIN } else { DAMAGED_REFUSAL_MIN });
         }
         let since = *self.refused_since.entry(name).or_insert(now);
-        now.since(since) >= refusal_min
+        (now.since(since) >= refusal_min).then_some(RefusedByAll(()))
     }
 
     pub fn begin_round(&mut self) {
