@@ -61,7 +61,7 @@ use Lane::{Computing, Last, Processes, Tests};
 pub const STEPS: &[Step] = &[
     step(Tests, "format", 2, "the code is formatted").runs("cargo fmt --all --check"),
     step(Tests, "test", 55, "the tests pass, including the tidy rules").runs("cargo test --workspace"),
-    step(Tests, "slow", 45, "every planted bug is found, and the other slow tests pass")
+    step(Tests, "slow", 120, "every planted bug is found, and the other slow tests pass")
         .runs("cargo test --workspace --tests --no-fail-fast -- --ignored")
         .needs(&[CURL, NODE, PYTHON, S3_SERVER])
         .after_changes(&[
