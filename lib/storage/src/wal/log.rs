@@ -21,9 +21,10 @@ use super::format::{
     frame_bytes,
 };
 
+use super::names::{leftover_name, segment_name, spare_name};
 use super::recovery::{LogFiles, Recovered};
 use super::removal::{self, RetiredSegment, UnneededFile};
-use super::segment_pool::{SegmentPipeline, SegmentPool, leftover_name, segment_name, spare_name};
+use super::segment_pool::{SegmentPipeline, SegmentPool};
 use crate::Progress;
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher, Hasher, RandomState};

@@ -133,6 +133,8 @@ mod extent;
 #[cfg(feature = "log")]
 mod log;
 #[cfg(feature = "log")]
+mod names;
+#[cfg(feature = "log")]
 mod recovery;
 #[cfg(feature = "log")]
 mod remains;

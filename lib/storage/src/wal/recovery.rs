@@ -17,8 +17,8 @@ use super::format::{
     BLOCK_BYTES, DATA_OFFSET, FORMAT_VERSION, Framer, HeaderDamage, RecordNumber, SEGMENT_BYTES_MAX,
     SegmentHeader,
 };
+use super::names::{PREPARING_NAME, leftover_name, segment_name, sequence_of};
 use super::scan::{Corruption, Records, Scan, scan};
-use super::segment_pool::{PREPARING_NAME, leftover_name, segment_name, sequence_of};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;

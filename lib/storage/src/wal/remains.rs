@@ -12,9 +12,9 @@ use super::format::{
     SegmentHeader, frame_bytes,
 };
 use super::log::random_log_id;
+use super::names::{PREPARING_NAME, segment_name, sequence_of};
 use super::recovery::{LogFiles, read_header};
 use super::scan::{Scan, correct_flipped_bits, sound_records};
-use super::segment_pool::{PREPARING_NAME, segment_name, sequence_of};
 use bytes::Bytes;
 use std::io;
 

@@ -8,7 +8,7 @@ use std::io;
 
 use super::directory::Directory;
 use super::format::{RecordNumber, SegmentHeader};
-use super::segment_pool::{PREPARING_NAME, segment_name, spare_name};
+use super::names::{PREPARING_NAME, segment_name, spare_name};
 
 /// A segment in which the log needs no record.
 #[derive(Clone, Copy, Debug)]

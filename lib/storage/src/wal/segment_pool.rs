@@ -27,6 +27,7 @@
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, write_blocks};
 use super::extent::Extent;
+use super::names::{PREPARING_NAME, segment_name, spare_name};
 use super::removal::{self, RetiredSegment, UnneededFile};
 use crate::Progress;
 
@@ -37,38 +38,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
-/// The file that is being filled with zeros.
-pub(super) const PREPARING_NAME: &str = "preparing.tmp";
 /// Zeros are written and synced in pieces of this size, so that syncs of the log do not wait long
 /// behind them.
 const ZERO_BYTES: usize = 1 << 20;
 /// The number of retired segments that wait to be reused as the next one.
 const RETIRED_KEPT: usize = 1;
-
-/// The name of the segment file with this sequence.
-pub(super) fn segment_name(sequence: u64) -> String {
-    format!("{sequence:016x}.wal")
-}
-
-/// The name of a spare file.
-pub(super) fn spare_name(sequence: u64) -> String {
-    format!("{sequence:016x}.spare")
-}
-
-/// The name of a segment that was set aside.
-pub(super) fn leftover_name(sequence: u64) -> String {
-    format!("{sequence:016x}.leftover")
-}
-
-/// The sequence in a name that ends in `.` and `extension`.
-pub(super) fn sequence_of(name: &str, extension: &str) -> Option<u64> {
-    let digits = name.strip_suffix(extension)?.strip_suffix('.')?;
-    let plain = digits.len() == 16 && digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-    if !plain {
-        return None;
-    }
-    u64::from_str_radix(digits, 16).ok()
-}
 
 /// The segment files that are not in use.
 #[derive(Debug)]

@@ -120,7 +120,7 @@ impl Holdings {
     }
 
     /// Drops the partial spans among these keys, and the held ones too if they are abandoned. They
-    /// are then cleared in idle steps. No other function drops keys.
+    /// are then cleared in idle steps. No other function marks keys as dropped.
     ///
     /// # Panics
     /// If the proof does not hold.
