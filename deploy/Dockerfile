@@ -17,7 +17,8 @@ COPY --from=build /synod/target/release/synod /usr/bin/synod
 # A backup in S3 needs the public certificate authorities, which this image lacks.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # The default data directory is in the working directory. A new volume gets this owner too.
-RUN install -d -o 65532 -g 65532 /var/lib/synod
+# The group 0 may write too, because some platforms choose any user in that group.
+RUN install -d -m 775 -o 65532 -g 0 /var/lib/synod
 WORKDIR /var/lib/synod
 USER 65532:65532
 ENTRYPOINT ["synod"]

@@ -21,6 +21,22 @@ test("the search of the manual finds a page by the words that people use", async
   assert.match(await page.locator("main h1").innerText(), /backup/i);
 });
 
+test("the search finds the cure for an error message that is pasted whole", async (t) => {
+  const page = await open(t, `${origin}/lab/`);
+  await page.goto(`${origin}/manual/`);
+  await page.getByRole("button", { name: /search/i }).click();
+  await page.getByRole("searchbox").pressSequentially("etcdserver: mvcc: database space exceeded");
+  await page.locator('a[href*="operate/monitoring.html?highlight"]').first().waitFor();
+  assert.equal(await page.locator('a[href*="reference/tests.html?highlight"]').count(), 0);
+});
+
+test("the API pages of one crate link to those of another", () => {
+  const read = (name) => readFileSync(join(SITE, "api", name), "utf8");
+  assert.ok(read("synod_raft/struct.RaftNode.html").includes("synod_machine/trait.Machine.html"));
+  const pages = readdirSync(join(SITE, "api"), { recursive: true }).filter((name) => /^synod_.*\.html$/.test(name));
+  assert.deepEqual(pages.filter((name) => /href="synod_\w+::/.test(read(name))), []);
+});
+
 test("the manual, the API pages and the laboratory lead to each other", async (t) => {
   const page = await open(t, `${origin}/lab/`);
   await page.goto(`${origin}/manual/docs/operate/backup.html`);

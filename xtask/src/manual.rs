@@ -5,7 +5,7 @@ use std::fs;
 use synod_test_cluster::command::{output, words};
 use synod_test_cluster::repository;
 
-/// A page, a picture or a licence.
+/// A page, a picture, a licence, or a file of `deploy/` that the pages tell users to copy.
 pub struct File {
     /// Its path from the root of the repository.
     pub path: String,
@@ -14,8 +14,7 @@ pub struct File {
 
 /// Reads all files of the manual.
 pub fn files() -> anyhow::Result<Vec<File>> {
-    let find =
-        "find README.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md LICENSE-APACHE LICENSE-MIT docs -type f";
+    let find = "find README.md ARCHITECTURE.md CONTRIBUTING.md SECURITY.md LICENSE-APACHE LICENSE-MIT docs deploy -type f";
     let listed = output(words(find).current_dir(repository::root()))?;
     let paths = Vec::from_iter(listed.lines());
     let mut files = Vec::new();

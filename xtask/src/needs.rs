@@ -84,7 +84,7 @@ const WITHHELD: [Need; 20] = [
 ];
 
 pub const AUTHORITIES: Need = Need {
-    probe: Some("test -f /etc/ssl/certs/ca-certificates.crt"),
+    probe: Some("test -d /usr/share/ca-certificates/mozilla"),
     ..debian("ca-certificates.crt", "ca-certificates")
 };
 pub const CHROMIUM: Need = Need {

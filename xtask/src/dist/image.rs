@@ -4,6 +4,7 @@
 //! authorities. There is no shell. The user and the folders are those of `deploy/Dockerfile`.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use anyhow::Context as _;
@@ -14,10 +15,15 @@ use super::{Release, tar, write};
 
 /// The user and the group of the program.
 const USER: u32 = 65532;
-/// The working directory, which has the default data directory. A new volume gets its owner.
+/// The working directory, which has the default data directory. A new volume gets its owner. The
+/// group 0 may write there too, because some platforms choose any user in that group.
 const DATA: &str = "var/lib/synod";
 /// A backup in S3 needs these.
 const AUTHORITIES: &str = "etc/ssl/certs/ca-certificates.crt";
+/// The public authorities. The host's own bundle may also have private ones, such as a proxy's.
+const PUBLIC_AUTHORITIES: &str = "/usr/share/ca-certificates/mozilla";
+/// The names under which the program acts as etcd's, in the folder that etcd's image has them in.
+const ETCD_PROGRAMS: [&str; 3] = ["usr/local/bin/etcd", "usr/local/bin/etcdctl", "usr/local/bin/etcdutl"];
 /// Debian's packages from which the image has files, and whose terms go with it.
 const PACKAGES: [&str; 3] = ["libc6", "libgcc-s1", "ca-certificates"];
 /// The licences to which those terms refer.
@@ -38,7 +44,7 @@ pub fn write_archive(release: &Release, installed: &Path, archive: &Path) -> any
         "config": {
             "User": format!("{USER}:{USER}"),
             "Entrypoint": ["synod"],
-            "Env": ["PATH=/usr/bin", "LD_LIBRARY_PATH=/lib"],
+            "Env": ["PATH=/usr/local/bin:/usr/bin", "LD_LIBRARY_PATH=/lib"],
             "WorkingDir": format!("/{DATA}"),
             "Labels": { "org.opencontainers.image.version": release.version },
         },
@@ -82,6 +88,10 @@ fn write_root(release: &Release, installed: &Path, root: &Path) -> anyhow::Resul
     };
     let program = installed.join("bin/synod");
     copy(&program, Path::new("usr/bin/synod"), 0o755)?;
+    fs::create_dir_all(root.join("usr/local/bin"))?;
+    for link in ETCD_PROGRAMS {
+        symlink("../../bin/synod", root.join(link))?;
+    }
 
     let libraries = release.architecture.libraries()?;
     let loader = release.architecture.loader();
@@ -91,7 +101,7 @@ fn write_root(release: &Release, installed: &Path, root: &Path) -> anyhow::Resul
     for name in needed_libraries(&dynamic_section).filter(|name| *name != loader_name) {
         copy(&libraries.join(name), &Path::new("lib").join(name), 0o755)?;
     }
-    copy(&Path::new("/").join(AUTHORITIES), Path::new(AUTHORITIES), 0o644)?;
+    write(&root.join(AUTHORITIES), bundle(Path::new(PUBLIC_AUTHORITIES))?.as_bytes(), 0o644)?;
 
     for name in ["NOTICES", "LICENSE-APACHE", "LICENSE-MIT"] {
         let file = Path::new("share/doc/synod").join(name);
@@ -112,14 +122,28 @@ fn write_root(release: &Release, installed: &Path, root: &Path) -> anyhow::Resul
         fs::create_dir_all(root.join(folder))?;
     }
     run(words("chmod -R u=rwX,go=rX").arg(root))?;
+    run(words("chmod 775").arg(root.join(DATA)))?;
     run(words("chmod 1777").arg(root.join("tmp")))
+}
+
+/// The certificates of a folder as one file, in the order of their names.
+fn bundle(folder: &Path) -> anyhow::Result<String> {
+    let entries = fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?;
+    let mut files = entries.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
+    files.sort();
+    let mut bundle = String::new();
+    for file in files {
+        bundle += fs::read_to_string(file)?.trim_end();
+        bundle.push('\n');
+    }
+    Ok(bundle)
 }
 
 /// Packs the files. Only root could change their owners on the disk, so tar sets them.
 fn write_layer(root: &Path, layer: &Path) -> anyhow::Result<()> {
     let data = format!("./{DATA}");
     run(tar(0).args(["--exclude", &data, "--create", "--file"]).arg(layer).arg(".").current_dir(root))?;
-    run(tar(USER).args(["--append", "--file"]).arg(layer).arg(data).current_dir(root))
+    run(tar(USER).args(["--group=0", "--append", "--file"]).arg(layer).arg(data).current_dir(root))
 }
 
 /// The names of the libraries in the output of `readelf --dynamic`.
@@ -166,4 +190,13 @@ fn sha256(file: &Path) -> anyhow::Result<String> {
 fn the_image_has_the_user_and_the_folder_of_the_dockerfile() {
     let dockerfile = include_str!("../../../deploy/Dockerfile");
     assert!(dockerfile.contains(&format!("\nWORKDIR /{DATA}\nUSER {USER}:{USER}\n")));
+    assert!(dockerfile.contains(&format!(" -m 775 -o {USER} -g 0 /{DATA}\n")));
+}
+
+#[test]
+fn a_bundle_has_each_certificate_on_lines_of_its_own() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("b.crt"), "second\n").unwrap();
+    fs::write(folder.path().join("a.crt"), "first").unwrap();
+    assert_eq!(bundle(folder.path()).unwrap(), "first\nsecond\n");
 }

@@ -19,6 +19,8 @@ use super::Release;
 const WAIT_MAX: Duration = Duration::from_secs(120);
 /// The place of an emulator in the container, whose root has no mount point for it.
 const EMULATOR: &str = "/dev/emulator";
+/// The bit in a file's mode.
+const GROUP_MAY_WRITE: u32 = 0o020;
 
 /// An unpacked image, and one volume for its working directory.
 struct Container {
@@ -67,9 +69,14 @@ impl Container {
 
         let root = bundle.join("rootfs");
         let directory = process["cwd"].as_str().context("the image has no working directory")?;
-        let owner = fs::metadata(root.join(directory.trim_start_matches('/')))?.uid();
+        let data = fs::metadata(root.join(directory.trim_start_matches('/')))?;
+        let owner = data.uid();
         let user = &process["user"]["uid"];
         ensure!(owner != 0 && *user == owner, "expected the user {user} to own {directory}, found {owner}");
+        let is_shared = data.gid() == 0 && data.mode() & GROUP_MAY_WRITE != 0;
+        ensure!(is_shared, "expected that the group 0 may write in {directory}");
+        let etcdctl = fs::canonicalize(root.join("usr/local/bin/etcdctl"))?;
+        ensure!(etcdctl.ends_with("usr/bin/synod"), "expected etcdctl to be a link to the program");
         // A runtime adds this file.
         fs::write(root.join("etc/hosts"), "127.0.0.1 localhost\n")?;
         let volume = scratch.join("volume");

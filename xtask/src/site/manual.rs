@@ -25,6 +25,11 @@ no-section-label = true
 print.enable = false
 playground.runnable = false
 search.use-boolean-and = true
+
+# These long lists have nearly every word, and would crowd out the pages that give an answer.
+[output.html.search.chapter]
+"docs/reference/numbers.md" = { enable = false }
+"docs/reference/tests.md" = { enable = false }
 "#;
 
 /// Renders the manual below `target`, and returns its folder.
