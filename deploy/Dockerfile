@@ -14,10 +14,11 @@ RUN cargo build --release --locked --no-default-features
 
 FROM debian:bookworm-slim
 COPY --from=build /synod/target/release/synod /usr/bin/synod
+RUN for name in etcd etcdctl etcdutl; do ln -s ../../bin/synod /usr/local/bin/$name; done
 # A backup in S3 needs the public certificate authorities, which this image lacks.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # The default data directory is in the working directory. A new volume gets this owner too.
-# The group 0 may write too, because some platforms choose any user in that group.
+# Group 0 may write too, because some platforms choose any user in that group.
 RUN install -d -m 775 -o 65532 -g 0 /var/lib/synod
 WORKDIR /var/lib/synod
 USER 65532:65532

@@ -32,7 +32,7 @@ test("the search finds the cure for an error message that is pasted whole", asyn
 
 test("the API pages of one crate link to those of another", () => {
   const read = (name) => readFileSync(join(SITE, "api", name), "utf8");
-  assert.ok(read("synod_raft/struct.RaftNode.html").includes("synod_machine/trait.Machine.html"));
+  assert.match(read("synod_raft/struct.RaftNode.html"), /synod_machine\/[\w/]*trait\.Machine\.html/);
   const pages = readdirSync(join(SITE, "api"), { recursive: true }).filter((name) => /^synod_.*\.html$/.test(name));
   assert.deepEqual(pages.filter((name) => /href="synod_\w+::/.test(read(name))), []);
 });

@@ -85,7 +85,7 @@ const WITHHELD: [Need; 20] = [
 
 pub const AUTHORITIES: Need = Need {
     probe: Some("test -d /usr/share/ca-certificates/mozilla"),
-    ..debian("ca-certificates.crt", "ca-certificates")
+    ..debian("ca-certificates", "ca-certificates")
 };
 pub const CHROMIUM: Need = Need {
     probe: Some("command -v chromium || command -v chromium-browser || command -v google-chrome"),

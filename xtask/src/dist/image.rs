@@ -15,14 +15,14 @@ use super::{Release, tar, write};
 
 /// The user and the group of the program.
 const USER: u32 = 65532;
-/// The working directory, which has the default data directory. A new volume gets its owner. The
-/// group 0 may write there too, because some platforms choose any user in that group.
+/// The working directory, which has the default data directory. A new volume gets its owner.
+/// Group 0 may write there too, because some platforms choose any user in that group.
 const DATA: &str = "var/lib/synod";
 /// A backup in S3 needs these.
 const AUTHORITIES: &str = "etc/ssl/certs/ca-certificates.crt";
 /// The public authorities. The host's own bundle may also have private ones, such as a proxy's.
 const PUBLIC_AUTHORITIES: &str = "/usr/share/ca-certificates/mozilla";
-/// The names under which the program acts as etcd's, in the folder that etcd's image has them in.
+/// Links with the names of etcd's programs, at the same paths as in etcd's image.
 const ETCD_PROGRAMS: [&str; 3] = ["usr/local/bin/etcd", "usr/local/bin/etcdctl", "usr/local/bin/etcdutl"];
 /// Debian's packages from which the image has files, and whose terms go with it.
 const PACKAGES: [&str; 3] = ["libc6", "libgcc-s1", "ca-certificates"];
@@ -190,7 +190,6 @@ fn sha256(file: &Path) -> anyhow::Result<String> {
 fn the_image_has_the_user_and_the_folder_of_the_dockerfile() {
     let dockerfile = include_str!("../../../deploy/Dockerfile");
     assert!(dockerfile.contains(&format!("\nWORKDIR /{DATA}\nUSER {USER}:{USER}\n")));
-    assert!(dockerfile.contains(&format!(" -m 775 -o {USER} -g 0 /{DATA}\n")));
 }
 
 #[test]

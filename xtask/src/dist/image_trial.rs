@@ -19,7 +19,7 @@ use super::Release;
 const WAIT_MAX: Duration = Duration::from_secs(120);
 /// The place of an emulator in the container, whose root has no mount point for it.
 const EMULATOR: &str = "/dev/emulator";
-/// The bit in a file's mode.
+/// The bit of a file's mode that lets its group write.
 const GROUP_MAY_WRITE: u32 = 0o020;
 
 /// An unpacked image, and one volume for its working directory.
@@ -74,7 +74,7 @@ impl Container {
         let user = &process["user"]["uid"];
         ensure!(owner != 0 && *user == owner, "expected the user {user} to own {directory}, found {owner}");
         let is_shared = data.gid() == 0 && data.mode() & GROUP_MAY_WRITE != 0;
-        ensure!(is_shared, "expected that the group 0 may write in {directory}");
+        ensure!(is_shared, "expected that group 0 may write in {directory}");
         let etcdctl = fs::canonicalize(root.join("usr/local/bin/etcdctl"))?;
         ensure!(etcdctl.ends_with("usr/bin/synod"), "expected etcdctl to be a link to the program");
         // A runtime adds this file.

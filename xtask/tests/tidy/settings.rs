@@ -76,6 +76,6 @@ fn applying_the_manifest_again_keeps_a_cluster_marked_as_existing() {
 fn the_user_of_the_image_owns_its_working_directory() {
     let image = deployed("Dockerfile");
     let last = |word| image.lines().rev().find_map(|line| line.strip_prefix(word)).expect(word);
-    let (user, group) = last("USER ").split_once(':').expect("a user and a group");
-    assert!(image.contains(&format!("install -d -o {user} -g {group} {}\n", last("WORKDIR "))));
+    let (user, _) = last("USER ").split_once(':').expect("a user and a group");
+    assert!(image.contains(&format!("install -d -m 775 -o {user} -g 0 {}\n", last("WORKDIR "))));
 }
