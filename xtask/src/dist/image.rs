@@ -193,9 +193,10 @@ fn the_image_has_the_user_and_the_folder_of_the_dockerfile() {
 }
 
 #[test]
-fn a_bundle_has_each_certificate_on_lines_of_its_own() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("b.crt"), "second\n").unwrap();
-    fs::write(folder.path().join("a.crt"), "first").unwrap();
-    assert_eq!(bundle(folder.path()).unwrap(), "first\nsecond\n");
+fn a_bundle_has_each_certificate_on_lines_of_its_own() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    fs::write(folder.path().join("b.crt"), "second\n")?;
+    fs::write(folder.path().join("a.crt"), "first")?;
+    assert_eq!(bundle(folder.path())?, "first\nsecond\n");
+    Ok(())
 }
