@@ -87,7 +87,7 @@ const ACTS: &[Act] = &[
         is_in_manual: false,
     },
     Act {
-        calls: &["remove_generation(", ".retire()"],
+        calls: &["remove_generation(", ".retire(&", ".retire(live)"],
         callers: &[
             "lib/storage/src/kv/fjall/current_file.rs",
             "lib/storage/src/kv/fjall/excision.rs",

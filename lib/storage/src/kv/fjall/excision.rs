@@ -241,7 +241,7 @@ impl FjallKv {
         if keeps_old {
             old.keep_files();
         } else {
-            old.retire();
+            old.retire(&generation);
         }
         self.state.count_mended(old.found().broken().len());
         self.state.replace(FjallSnapshot::of(&generation));

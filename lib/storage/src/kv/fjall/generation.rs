@@ -274,8 +274,13 @@ impl Generation {
         self.found.note_table(prefixed(space, key), entry_error(&self.path, error))
     }
 
-    /// Has its files removed when it is dropped.
-    pub fn retire(&self) {
+    /// Has its files removed when it is dropped. The proof is the `live` generation: `CURRENT`
+    /// has durably named it, and it needs nothing of this one.
+    ///
+    /// # Panics
+    /// If that is this generation.
+    pub fn retire(&self, live: &Generation) {
+        assert_ne!(self.path, live.path, "expected to retire another generation than the live one");
         self.retired.store(true, Ordering::Relaxed);
     }
 

@@ -397,7 +397,7 @@ impl Kv for FjallKv {
         sync_directory(&self.directory)?;
         make_live(staged.number, &staged.generation)?;
 
-        self.state.with_snapshot(|visible| visible.tables.generation().retire());
+        self.state.with_snapshot(|visible| visible.tables.generation().retire(&staged.generation));
         self.background.stop();
         self.state.replace(staged.view);
         self.state.originals().adopt(&staged.generation, None)?;

@@ -139,7 +139,7 @@ impl Original {
         let path = live.sibling(self.number);
         assert_ne!(path, live.path(), "expected an original, found the live generation");
         match self.former.upgrade() {
-            Some(former) => former.retire(),
+            Some(former) => former.retire(live),
             None => {
                 // The removal of a damaged file may fail. Each opening tries again.
                 let _ = remove_generation(&path, proof);
