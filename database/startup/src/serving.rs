@@ -20,6 +20,8 @@ mod sockets;
 mod take_over;
 mod wal_dir;
 
+use std::error::Error as _;
+use std::io;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
@@ -30,7 +32,7 @@ use rustls::pki_types::ServerName;
 use synod_cli_support::{Exit, Failure, log};
 use synod_server::engine::{
     AuthOptions, JoinError, Jwt, Kerberos, KerberosError, KnownMember, MemberConfig, MemberOptions,
-    PeerMember, replace_damaged,
+    PeerMember, StartError, replace_damaged,
 };
 use synod_server::http::Listener;
 use synod_server::metrics::Metrics;
@@ -154,11 +156,28 @@ pub async fn start_or_replace(
 
 /// The failure of a start. If the cause is damage, it has advice.
 fn refusal(config: &ServeConfig, error: &ServeError) -> Failure {
-    let is_damage = matches!(error, ServeError::Start(error) if error.is_damage());
-    let directory = config.data_dir.display();
-    let advice = is_damage
-        .then(|| format!(". If the cluster has no shards, `synod salvage {directory}` saves what is sound"));
-    Failure::internal(format!("member {} does not start: {error}{}", config.name, advice.unwrap_or_default()))
+    let advice = match error {
+        ServeError::Start(error) if error.is_damage() => {
+            let directory = config.data_dir.display();
+            format!(". If the cluster has no shards, `synod salvage {directory}` saves what is sound")
+        }
+        ServeError::Start(error) if is_denied_by_directory(error) => {
+            let directory = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
+            let user = rustix::process::geteuid().as_raw();
+            format!(". Let the user {user} write in {}, or choose another --data-dir", directory.display())
+        }
+        _ => String::new(),
+    };
+    Failure::internal(format!("member {} does not start: {error}{advice}", config.name))
+}
+
+/// Whether the permissions of the data directory are the cause.
+fn is_denied_by_directory(error: &StartError) -> bool {
+    if !matches!(error, StartError::Directory { .. } | StartError::Log(_)) {
+        return false;
+    }
+    let cause = error.source().and_then(|source| source.downcast_ref::<io::Error>());
+    cause.is_some_and(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
 }
 
 /// Starts a member. The outer error comes from [`prepare`]. The inner one is the server's, and is

@@ -15,7 +15,7 @@ mod size;
 mod terminal;
 
 pub use failure::{Exit, Failure};
-pub use signals::Signals;
+pub use signals::{Signals, end_at_signal_as_init};
 pub use size::size;
 pub use terminal::printable;
 

@@ -5,10 +5,10 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory as _, Parser};
 use rustix::fs::Mode;
 use rustix::process::umask;
-use synod_cli_support::{Exit, Failure, log, note};
+use synod_cli_support::{Exit, Failure, end_at_signal_as_init, log, note};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -41,12 +41,17 @@ fn main() -> ExitCode {
 }
 
 fn run(command_line: CommandLine) -> Result<Exit, Failure> {
+    if command_line.command == ["help"] {
+        CommandLine::command().print_help()?;
+        return Ok(Exit::Fine);
+    }
     if let Some(command) = command_line.command.first() {
         return Err(Failure::usage(format!(
             "this program only runs a local cluster, and takes no command. The whole program has all \
              commands: cargo run --profile quick -- {command}"
         )));
     }
+    end_at_signal_as_init()?;
     log::use_queues()?;
     // The members' files contain all keys and values.
     umask(Mode::RWXG | Mode::RWXO);

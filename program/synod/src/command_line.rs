@@ -10,6 +10,7 @@ use clap::error::{ContextKind, ErrorKind};
 use synod_cli_support::{Exit, note};
 use synod_ctl::cli::go_flags::{Line, Rules, SERVE};
 use synod_ctl::cli::{Program, hide_unused};
+use synod_startup::config::catalogue;
 
 use crate::commands::{CommandLine, exit_codes};
 
@@ -87,6 +88,15 @@ pub fn parse(
     }
 }
 
+/// The name of the flag in `word`, if `serve` takes it and the client commands do not.
+fn flag_of_member<'w>(command: &clap::Command, word: &'w OsStr) -> Option<&'w str> {
+    let flag = word.to_str()?.strip_prefix("--")?.split('=').next()?;
+    let is_global = command.get_arguments().any(|argument| argument.get_long() == Some(flag));
+    let is_for_any_program = ["help", "version"].contains(&flag);
+    let is_of_member = catalogue::names().any(|name| name == flag);
+    (is_of_member && !is_global && !is_for_any_program).then_some(flag)
+}
+
 /// The name of the command, and the words after the program's name in the form that clap reads.
 fn rewrite(
     program: Program,
@@ -97,6 +107,13 @@ fn rewrite(
     let refused = |reason: String| Err(clap::Error::raw(ErrorKind::InvalidSubcommand, reason + "\n"));
     if program == Program::Etcd && words.first().is_none_or(|word| !OF_ETCD.iter().any(|name| word == name)) {
         words.insert(0, SERVE.into());
+    }
+    if program == Program::Synod
+        && let Some(flag) = words.first().and_then(|word| flag_of_member(command, word))
+    {
+        return refused(format!(
+            "--{flag} is a flag of a member; put `serve` before it: synod serve --{flag} ..."
+        ));
     }
     if program == Program::Etcdctl
         && let Some(api) = variable("ETCDCTL_API").filter(|api| !api.is_empty() && api != "3")

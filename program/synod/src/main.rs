@@ -9,7 +9,7 @@ mod commands;
 
 use std::process::ExitCode;
 
-use synod_cli_support::{log, note};
+use synod_cli_support::{end_at_signal_as_init, log, note};
 
 fn main() -> ExitCode {
     allocator::shorten_purge_delay();
@@ -18,7 +18,8 @@ fn main() -> ExitCode {
         Ok(command_line) => command_line,
         Err(refusal) => return refusal.print().into(),
     };
-    let exit = commands::run(command_line).unwrap_or_else(|failure| {
+    let result = end_at_signal_as_init().and_then(|()| commands::run(command_line));
+    let exit = result.unwrap_or_else(|failure| {
         if let Some(message) = failure.message {
             note!("Error: {message}");
         }

@@ -24,6 +24,7 @@ mod purity;
 mod readme;
 mod references;
 mod settings;
+mod signals;
 mod source;
 mod spawns;
 mod versions;
@@ -63,6 +64,11 @@ fn every_act_that_destroys_data_is_listed() {
 #[test]
 fn a_server_watches_its_tasks_and_never_prints() {
     apply(&[spawns::unwatched, spawns::prints]);
+}
+
+#[test]
+fn commands_listen_for_signals_in_one_way() {
+    apply(&[signals::own_handlers]);
 }
 
 #[test]

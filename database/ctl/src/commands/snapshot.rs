@@ -11,7 +11,7 @@ use ring::digest;
 use synod_api::etcdserverpb::SnapshotRequest;
 use synod_api::incomplete::LeftOut;
 use synod_cli_support::progress::show_while;
-use synod_cli_support::{Exit, Failure, note, size};
+use synod_cli_support::{Exit, Failure, Signals, note, size};
 use synod_client::survey::{Freshness, Survey};
 use synod_client::{self as client, Channel, Client, words};
 use synod_grpc::status::percent_decode;
@@ -69,9 +69,10 @@ pub fn save(context: &Context, arguments: &SaveArguments) -> Result<Exit, Failur
     let _ = fs::remove_file(&part);
     let file = File::create_new(&part).map_err(failed)?;
     let copied = block_on(async {
+        let mut signals = Signals::listen()?;
         tokio::select! {
             copied = copy(&client, &file, form, lost, failed) => copied,
-            _ = tokio::signal::ctrl_c() => Err(Failure::refused("interrupted: no snapshot was saved")),
+            () = signals.next() => Err(Failure::refused("interrupted: no snapshot was saved")),
         }
     });
     let saved = copied.and_then(|left_out| {

@@ -9,7 +9,7 @@
 
 use synod_cli_support::Failure;
 use synod_server::engine::{
-    ForceInquiry, MemberConfig, Membership, PeerData, PeerMember, can_be_forced, data_to_force,
+    ForceInquiry, MemberConfig, Membership, PeerData, PeerMember, Survivors, can_be_forced, data_to_force,
     force_new_cluster_with, forget_forced, mark_forced, survivors,
 };
 
@@ -59,14 +59,39 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
             ForceInquiry::unreadable_log(&member)
         )));
     }
-    // The survivors are the other members that still run in a divided keyspace. They stay members.
-    let force = || -> Result<_, Failure> {
-        let survivors = runtime_to_ask()?.block_on(survivors(&member, &peer_options(config)?));
-        force_new_cluster_with(&member, &survivors).map_err(|error| refusal(config, &error.into()))?;
-        Ok(survivors)
-    };
+    let force = |proof| drop_other_members(config, &member, proof);
     let survivors = unless_refused(config, &member, read_own_data, force)?;
     Ok(Some(if survivors.is_empty() { ONLY_MEMBER_NOTE } else { ONLY_VOTER_NOTE }))
+}
+
+/// The proof that a forced start may go on. Only [`unless_refused`] makes one.
+enum Unopposed {
+    /// The member knows of no other.
+    Alone,
+    /// No member has objected in the inquiry. The text says what may be lost.
+    AfterInquiry { stakes: String },
+}
+
+impl Unopposed {
+    /// Says what may be lost, before the first step that cannot be undone.
+    fn announce(self) {
+        if let Unopposed::AfterInquiry { stakes } = self {
+            tracing::warn!("--force-new-cluster: {stakes}");
+        }
+    }
+}
+
+/// Makes the member the only voter. Returns the other members that still run in a divided keyspace,
+/// which stay in the cluster.
+fn drop_other_members(
+    config: &ServeConfig,
+    member: &MemberConfig,
+    proof: Unopposed,
+) -> Result<Survivors, Failure> {
+    proof.announce();
+    let survivors = runtime_to_ask()?.block_on(survivors(member, &peer_options(config)?));
+    force_new_cluster_with(member, &survivors).map_err(|error| refusal(config, &error.into()))?;
+    Ok(survivors)
 }
 
 /// Refuses `--force-new-cluster` without data if the flags name other members: their data is the
@@ -110,19 +135,22 @@ pub(super) fn take_over_unless_refused<T>(
         let is_alone = false;
         member.peer_tls = config.peer_tls.as_ref().and_then(|files| peer_files(files, is_alone).ok());
     }
-    unless_refused(config, &member, read, take_over)
+    unless_refused(config, &member, read, |proof| {
+        proof.announce();
+        take_over()
+    })
 }
 
-/// Asks the other members, says what may be lost, and then calls `force`. `read` returns how far
-/// this member's data reaches.
+/// Asks the other members, and calls `force` with the proof that none objects. `read` returns how
+/// far this member's data reaches.
 fn unless_refused<T>(
     config: &ServeConfig,
     member: &MemberConfig,
     read: impl FnOnce() -> Result<PeerData, Failure>,
-    force: impl FnOnce() -> Result<T, Failure>,
+    force: impl FnOnce(Unopposed) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     if !ForceInquiry::is_needed(member) {
-        return force();
+        return force(Unopposed::Alone);
     }
     // The runtime's thread answers the other members while this thread works on the disk.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
@@ -146,10 +174,7 @@ fn unless_refused<T>(
         });
         verdict.map_err(|reason| Failure::usage(format!("--force-new-cluster: {reason}")))
     });
-    let forced = stakes.and_then(|stakes| {
-        tracing::warn!("--force-new-cluster: {stakes}");
-        force()
-    });
+    let forced = stakes.and_then(|stakes| force(Unopposed::AfterInquiry { stakes }));
 
     // Other members that are being forced must learn that this one may have data that it cannot
     // read. They would otherwise take it for lost when it has exited.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use synod_cli_support::Signals;
 use synod_cli_support::progress::ProgressLine;
 use synod_lab::report::{number, rate};
 use synod_sim::explore::Counts;
@@ -98,11 +99,13 @@ impl Interrupt {
         let signalled = Arc::clone(&came);
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            if let Ok(runtime) = runtime
-                && runtime.block_on(tokio::signal::ctrl_c()).is_ok()
-            {
+            let Ok(runtime) = runtime else { return };
+            runtime.block_on(async {
+                // SIGTERM is left alone: a hunt that a supervisor has ended must not exit with 0.
+                let Ok(mut signals) = Signals::listen_for_interrupt() else { return };
+                signals.next().await;
                 signalled.store(true, Ordering::Relaxed);
-            }
+            });
         });
         Interrupt(came)
     }

@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::net::SocketAddr;
 use std::path::Path;
 
-use synod_cli_support::{Exit, Failure, input, note};
+use synod_cli_support::{Exit, Failure, Signals, input, note};
 use synod_lab::entry::{Entry, Settings};
 use synod_lab::scenario::SCENARIO_BYTES_MAX;
 use synod_web::{Options, Recipe, Runs, Site};
@@ -54,7 +54,7 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     host(arguments.listen, site, &[(String::new(), page)])
 }
 
-/// Serves a site until Ctrl-C. It first prints the address of each page after its label.
+/// Serves a site until a signal. It first prints the address of each page after its label.
 pub fn host(listen: Option<SocketAddr>, site: Site, pages: &[(String, String)]) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::internal(format!("cannot start the server: {error}")))?;
@@ -81,10 +81,10 @@ async fn serve(listen: Option<SocketAddr>, site: Site, pages: &[(String, String)
         note!("Open this address in a browser. Ctrl-C ends the server.");
         match synod_web::serve(listener, site, Options::default()).await {}
     };
-    // The signal is polled first, so that its handler exists when the address appears.
+    // The handlers must exist when the address appears.
+    let mut signals = Signals::listen()?;
     tokio::select! {
-        biased;
-        _ = tokio::signal::ctrl_c() => Ok(Exit::Fine),
+        () = signals.next() => Ok(Exit::Fine),
         failed = announce => failed,
     }
 }

@@ -8,6 +8,7 @@ mod backup;
 mod backup_s3;
 mod backup_upkeep;
 mod check;
+mod container;
 mod etcdctl;
 mod fake_s3;
 mod force;

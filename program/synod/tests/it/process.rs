@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use crate::machine::{Machine, PEER};
+use crate::machine::{Machine, PEER, PLAIN, serve};
 
 #[test]
 fn help_and_version_are_data() {
@@ -48,6 +48,25 @@ fn a_command_under_a_lock_keeps_the_setting_for_huge_pages() {
         status.lines().find(|line| line.starts_with("THP_enabled:")).map(str::to_owned)
     };
     assert_eq!(setting("synod lock name -- cat /proc/self/status"), setting("cat /proc/self/status"));
+}
+
+#[test]
+fn the_flags_of_a_member_point_to_serve() {
+    Machine::new().fails("synod --name=n1 --data-dir d", 64, "synod serve --name");
+}
+
+#[test]
+fn a_data_directory_without_permission_gets_a_remedy() {
+    let machine = Machine::new();
+    // In a new user namespace, not even root may ignore the permissions.
+    let before = if machine.ok("id -u").trim() == "0" { "unshare --user" } else { "" };
+    if machine.run(&format!("{before} true")).0 != 0 {
+        println!("skipped, because root cannot give up its privileges");
+        return;
+    }
+    let member = serve("a", PLAIN, PEER, "--data-dir closed/a").replacen("exec", before, 1);
+    let remedy = "/closed/a, or choose another --data-dir";
+    machine.fails(&format!("mkdir -m 555 closed; {member}"), 70, remedy);
 }
 
 // Guarantee (configuration): An invalid command line gives the exit code 64.
