@@ -21,13 +21,31 @@ test("the search of the manual finds a page by the words that people use", async
   assert.match(await page.locator("main h1").innerText(), /backup/i);
 });
 
-test("the search finds the cure for an error message that is pasted whole", async (t) => {
+for (const pasted of [
+  "etcdserver: mvcc: database space exceeded",
+  "etcdserver: mvcc: required revision has been compacted",
+  "etcd_server_has_leader",
+]) {
+  test(`the search finds the page on monitoring for "${pasted}"`, async (t) => {
+    const page = await open(t, `${origin}/lab/`);
+    await page.goto(`${origin}/manual/`);
+    await page.getByRole("button", { name: /search/i }).click();
+    await page.getByRole("searchbox").pressSequentially(pasted);
+    await page.locator('a[href*="operate/monitoring.html?highlight"]').first().waitFor();
+    assert.equal(await page.locator('a[href*="reference/tests.html?highlight"]').count(), 0);
+  });
+}
+
+test("the table of the ways to install fits a phone", async (t) => {
   const page = await open(t, `${origin}/lab/`);
-  await page.goto(`${origin}/manual/`);
-  await page.getByRole("button", { name: /search/i }).click();
-  await page.getByRole("searchbox").pressSequentially("etcdserver: mvcc: database space exceeded");
-  await page.locator('a[href*="operate/monitoring.html?highlight"]').first().waitFor();
-  assert.equal(await page.locator('a[href*="reference/tests.html?highlight"]').count(), 0);
+  await page.setViewportSize({ width: 390, height: 800 });
+  await page.goto(`${origin}/manual/docs/operate/operations.html`);
+  const table = await page.locator("main table").first().boundingBox();
+  assert.ok(table.x + table.width <= 390, JSON.stringify(table));
+});
+
+test("the site has the terms of the crates in its module", () => {
+  assert.match(readFileSync(join(SITE, "NOTICES.txt"), "utf8"), /^serde_json v.*MIT/m);
 });
 
 test("the API pages of one crate link to those of another", () => {
@@ -52,7 +70,7 @@ test("the manual, the API pages and the laboratory lead to each other", async (t
 });
 
 test("each link of the manual leads to a file, and to a heading in it", () => {
-  const pages = readdirSync(join(SITE, "manual"), { recursive: true }).filter((name) => /(?<!404)\.html$/.test(name));
+  const pages = readdirSync(join(SITE, "manual"), { recursive: true }).filter((name) => name.endsWith(".html"));
   assert.ok(pages.length > 40, `${pages.length} pages`);
   const dead = [];
   for (const name of pages) {

@@ -25,6 +25,7 @@ mod manual;
 mod model_tests;
 mod needs;
 mod new_cluster;
+mod notices;
 mod released;
 mod scripts;
 mod services;

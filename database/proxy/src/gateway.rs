@@ -63,7 +63,6 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         let address = &arguments.listen_addr;
         let listener = members.listen("--listen-addr", address)?;
 
-        // As process 1 of a container, a program without a handler ignores SIGTERM.
         let mut signals = Signals::listen()?;
         note!("ready to proxy client requests at {address} to {}", members.names().join(", "));
         notify::tell(notify::READY);

@@ -68,7 +68,6 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
             tokio::spawn(exit_on_panic("serving the metrics", accepting));
         }
 
-        // As process 1 of a container, a program without a handler ignores SIGTERM.
         let mut signals = Signals::listen()?;
         note!("started gRPC proxy at {address} to {}", members.names().join(", "));
         notify::tell(notify::READY);

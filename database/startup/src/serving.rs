@@ -162,9 +162,11 @@ fn refusal(config: &ServeConfig, error: &ServeError) -> Failure {
             format!(". If the cluster has no shards, `synod salvage {directory}` saves what is sound")
         }
         ServeError::Start(error) if is_denied_by_directory(error) => {
-            let directory = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
             let user = rustix::process::geteuid().as_raw();
-            format!(". Let the user {user} write in {}, or choose another --data-dir", directory.display())
+            let directories = std::iter::once(&config.data_dir).chain(&config.wal_dir);
+            let paths = directories.map(|path| std::path::absolute(path).unwrap_or_else(|_| path.clone()));
+            let names = Vec::from_iter(paths.map(|path| path.display().to_string()));
+            format!(". Give the user {user} read and write access to {}", names.join(" and "))
         }
         _ => String::new(),
     };

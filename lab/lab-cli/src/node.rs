@@ -46,8 +46,9 @@ pub fn run_node(arguments: &NodeArguments) -> Result<Exit, Failure> {
         std::io::stdout().write_all(commands.chain(options).collect::<String>().as_bytes())?;
         return Ok(Exit::Fine);
     }
-    // The node stops gracefully at a signal, and `--send` ends at its timeout.
-    Signals::take_over();
+    if arguments.options.runs_node() {
+        Signals::take_over();
+    }
     arguments.options.run(&mechanism).map(|()| Exit::Fine).map_err(|error| match error {
         NodeError::Usage(problem) => Failure::usage(problem),
         error => Failure::refused(error.to_string()),

@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::{Failure, log};
+use crate::Failure;
 
 /// A shell reports this number plus that of the signal which has ended a process.
 const SIGNALLED_CODE_BASE: i32 = 128;
 
-// Whether a command has taken a signal over. A handler is never removed, so neither is cleared.
+// Whether a command has taken a signal over. Handlers stay, so these flags are never cleared.
 static IS_INTERRUPT_TAKEN: AtomicBool = AtomicBool::new(false);
 static IS_TERMINATE_TAKEN: AtomicBool = AtomicBool::new(false);
 
@@ -83,7 +83,6 @@ pub fn end_at_signal_as_init() -> Result<(), Failure> {
 
 fn exit_unless_taken(kind: SignalKind, is_taken: &AtomicBool) {
     if !is_taken.load(Ordering::Relaxed) {
-        log::flush();
         std::process::exit(SIGNALLED_CODE_BASE + kind.as_raw_value());
     }
 }

@@ -108,13 +108,6 @@ fn rewrite(
     if program == Program::Etcd && words.first().is_none_or(|word| !OF_ETCD.iter().any(|name| word == name)) {
         words.insert(0, SERVE.into());
     }
-    if program == Program::Synod
-        && let Some(flag) = words.first().and_then(|word| flag_of_member(command, word))
-    {
-        return refused(format!(
-            "--{flag} is a flag of a member; put `serve` before it: synod serve --{flag} ..."
-        ));
-    }
     if program == Program::Etcdctl
         && let Some(api) = variable("ETCDCTL_API").filter(|api| !api.is_empty() && api != "3")
     {
@@ -124,6 +117,7 @@ fn rewrite(
         is_abbreviable: &|name| program.shares(name),
         finds_flags_everywhere: program.is_etcds_tool(),
     };
+    let misplaced = words.first().and_then(|word| flag_of_member(command, word)).map(str::to_owned);
     let mut line = Line::read(command, words, rules);
     // etcd's tools had another command of this name.
     let is_etcds_backup = program.is_etcds_tool() && line.command_name().starts_with("backup");
@@ -133,6 +127,14 @@ fn rewrite(
         return refused(format!("the command `{name}` is not supported: {reason}"));
     }
     let name = line.command_name();
+    if program == Program::Synod
+        && name.is_empty()
+        && let Some(flag) = misplaced
+    {
+        return refused(format!(
+            "--{flag} is a flag of a member; put `serve` before it: synod serve --{flag} ..."
+        ));
+    }
     // Containers set the variables for etcdctl beside the member and its proxy.
     if name != SERVE && name != "grpc-proxy start" {
         line.add_variables(variable);

@@ -19,7 +19,7 @@ const USER: u32 = 65532;
 /// Group 0 may write there too, because some platforms choose any user in that group.
 const DATA: &str = "var/lib/synod";
 /// A backup in S3 needs these.
-const AUTHORITIES: &str = "etc/ssl/certs/ca-certificates.crt";
+pub(super) const AUTHORITIES: &str = "etc/ssl/certs/ca-certificates.crt";
 /// The public authorities. The host's own bundle may also have private ones, such as a proxy's.
 const PUBLIC_AUTHORITIES: &str = "/usr/share/ca-certificates/mozilla";
 /// Links with the names of etcd's programs, at the same paths as in etcd's image.

@@ -14,6 +14,7 @@ use synod_test_cluster::command::{output, run, words};
 use synod_test_support::{Wait, free_ports};
 
 use super::Release;
+use super::image::AUTHORITIES;
 
 /// The longest wait for a step. An emulator makes the program many times slower.
 const WAIT_MAX: Duration = Duration::from_secs(120);
@@ -52,6 +53,7 @@ pub fn run_all(release: &Release, archive: &Path) -> anyhow::Result<()> {
     let _writer = container.start(&format!("backup run backup {endpoints}"), &log)?;
     container.repeat("snapshot restore backup --to 2 --data-dir restored").map_err(with_log)?;
     container.check_authorities()?;
+    container.check_authorities_are_public()?;
     println!("A member and its backup run from {}.", archive.display());
     Ok(())
 }
@@ -116,6 +118,18 @@ impl Container {
     /// Runs a command until it succeeds.
     fn repeat(&self, arguments: &str) -> anyhow::Result<()> {
         Wait::up_to(WAIT_MAX).retry(|| output(&mut self.command(&[], arguments))).map(drop)
+    }
+
+    /// Checks that each authority is one of Debian's package. The host may trust private ones too.
+    fn check_authorities_are_public(&self) -> anyhow::Result<()> {
+        let packaged = output(&mut words("dpkg-query --listfiles ca-certificates"))?;
+        let files = packaged.lines().filter(|file| file.starts_with("/usr/share/") && file.ends_with(".crt"));
+        let public = files.map(fs::read_to_string).collect::<Result<String, _>>()?;
+        let bundle = fs::read_to_string(self.root.join(AUTHORITIES))?;
+        for certificate in bundle.split("-----BEGIN").map(str::trim) {
+            ensure!(public.contains(certificate), "the image trusts a private authority: {certificate}");
+        }
+        Ok(())
     }
 
     /// Checks that the client of S3 connects over TLS, which it refuses without any authority.

@@ -5,7 +5,6 @@
 mod architecture;
 mod image;
 mod image_trial;
-mod notices;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -17,7 +16,7 @@ use synod_test_cluster::command::{find, output, run, words};
 use synod_test_cluster::repository;
 
 use self::architecture::Architecture;
-use crate::{manual, needs};
+use crate::{manual, needs, notices};
 
 /// The completion scripts, by shell.
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -145,7 +144,9 @@ impl Release {
         for file in manual::files()? {
             write(&documents.join(file.path), &file.content, 0o644)?;
         }
-        write(&documents.join("NOTICES"), notices::text(self.architecture)?.as_bytes(), 0o644)?;
+        let target = format!("{}-unknown-linux-gnu", self.architecture.machine());
+        let notices = notices::text("The program synod", "synod", &target)?;
+        write(&documents.join("NOTICES"), notices.as_bytes(), 0o644)?;
         run(words("chmod -R u=rwX,go=rX").arg(prefix))
     }
 

@@ -22,6 +22,9 @@ use-default-preprocessors = false
 
 [output.html]
 no-section-label = true
+additional-css = ["tables.css"]
+# That page would need the path below which the site is served.
+input-404 = ""
 print.enable = false
 playground.runnable = false
 search.use-boolean-and = true
@@ -31,6 +34,8 @@ search.use-boolean-and = true
 "docs/reference/numbers.md" = { enable = false }
 "docs/reference/tests.md" = { enable = false }
 "#;
+/// A long file name or flag would make its table wider than a phone.
+const TABLES_STYLE: &str = "@media (max-width: 620px) { td code { overflow-wrap: anywhere; } }\n";
 
 /// Renders the manual below `target`, and returns its folder.
 pub fn render() -> anyhow::Result<PathBuf> {
@@ -59,6 +64,7 @@ pub fn render() -> anyhow::Result<PathBuf> {
     let contents = fs::read_to_string(sources.join(CONTENTS))?;
     put(&sources.join("SUMMARY.md"), summary(&contents, pages).as_bytes())?;
     put(&book.join("book.toml"), SETTINGS.as_bytes())?;
+    put(&book.join("tables.css"), TABLES_STYLE.as_bytes())?;
     run(words("mdbook build").arg(&book).env("MDBOOK_LOG", "warn"))?;
     Ok(book.join("book"))
 }

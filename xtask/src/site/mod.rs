@@ -18,6 +18,7 @@ use synod_test_cluster::command::{cargo, run};
 use synod_test_cluster::repository;
 
 use crate::needs::{self, MDBOOK, WASM};
+use crate::notices;
 
 /// As much as the main thread of a program has. The linker's default is 1 MiB.
 const STACK_BYTES: usize = 8 << 20;
@@ -83,6 +84,8 @@ fn write_laboratory(folder: &Path) -> anyhow::Result<usize> {
     module.write_all(&build()?)?;
     let module = module.finish()?;
     put(&folder.join(MODULE), &module)?;
+    let notices = notices::text(&format!("The file {MODULE}"), "synod-site", WASM.name())?;
+    put(&folder.join("NOTICES.txt"), notices.as_bytes())?;
 
     let pages = repository::root().join("lib/web/pages");
     for part in PARTS {

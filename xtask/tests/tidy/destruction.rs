@@ -87,13 +87,15 @@ const ACTS: &[Act] = &[
         is_in_manual: false,
     },
     Act {
-        calls: &["remove_generation(", ".retire(&", ".retire(live)"],
+        calls: &["remove_generation(", ".retire("],
         callers: &[
             "lib/storage/src/kv/fjall/current_file.rs",
             "lib/storage/src/kv/fjall/excision.rs",
             "lib/storage/src/kv/fjall/generation.rs",
             "lib/storage/src/kv/fjall/mod.rs",
             "lib/storage/src/kv/fjall/originals.rs",
+            // This one retires segments.
+            "lib/storage/src/wal/log.rs",
         ],
         is_in_manual: true,
     },
@@ -178,7 +180,7 @@ const ACTS: &[Act] = &[
         is_in_manual: true,
     },
     Act {
-        calls: &["set_tolerance("],
+        calls: &["set_tolerance(", "keep_no_values("],
         callers: &[
             "database/database/src/replica/damage/impairment.rs",
             "database/database/src/replica/damage/repairs.rs",
@@ -189,6 +191,22 @@ const ACTS: &[Act] = &[
     Act {
         calls: &["force_new_cluster_with("],
         callers: &["database/datadir/src/force.rs", "database/startup/src/serving/force.rs"],
+        is_in_manual: true,
+    },
+    // The server's function of this name asks nobody, so only that of `serving` may be called.
+    Act {
+        calls: &["force_new_cluster("],
+        callers: &["program/synod/src/commands/serve.rs"],
+        is_in_manual: false,
+    },
+    Act {
+        calls: &["unlisted::forget_all("],
+        callers: &["database/datadir/src/set_aside.rs"],
+        is_in_manual: true,
+    },
+    Act {
+        calls: &[".remove_orphans("],
+        callers: &["lib/storage/src/mvcc/repair_walk.rs"],
         is_in_manual: true,
     },
     Act {

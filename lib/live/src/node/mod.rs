@@ -123,6 +123,11 @@ fn read_secret(file: &Path) -> io::Result<Vec<u8>> {
 }
 
 impl NodeOptions {
+    /// Whether [`NodeOptions::run`] runs a node, and so installs handlers for SIGINT and SIGTERM.
+    pub fn runs_node(&self) -> bool {
+        self.send.is_none()
+    }
+
     /// Runs the node until it gets SIGINT or SIGTERM, or gives a command to the one that runs.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use crate::machine::{Machine, Member, PEER, PLAIN, serve};
 
 const APART: &str = "unshare --map-root-user --pid --fork --kill-child";
 
-/// A machine on which users may make a namespace of process ids, if this one allows that.
+/// `None` where users may not make a namespace of process ids.
 fn with_containers() -> Option<Machine> {
     let machine = Machine::new();
     let (code, _, errors) = machine.run(&format!("{APART} true"));

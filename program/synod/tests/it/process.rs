@@ -52,7 +52,11 @@ fn a_command_under_a_lock_keeps_the_setting_for_huge_pages() {
 
 #[test]
 fn the_flags_of_a_member_point_to_serve() {
-    Machine::new().fails("synod --name=n1 --data-dir d", 64, "synod serve --name");
+    let machine = Machine::new();
+    machine.fails("synod --name n1 --data-dir d", 64, "synod serve --name");
+    // Other commands have such flags too, which may stand before them.
+    let (_, _, errors) = machine.run("synod --data-dir=d defrag");
+    assert!(!errors.contains("synod serve --data-dir"), "{errors}");
 }
 
 #[test]
@@ -65,8 +69,8 @@ fn a_data_directory_without_permission_gets_a_remedy() {
         return;
     }
     let member = serve("a", PLAIN, PEER, "--data-dir closed/a").replacen("exec", before, 1);
-    let remedy = "/closed/a, or choose another --data-dir";
-    machine.fails(&format!("mkdir -m 555 closed; {member}"), 70, remedy);
+    let remedy = format!("read and write access to {}", machine.path("closed/a").display());
+    machine.fails(&format!("mkdir -m 555 closed; {member}"), 70, &remedy);
 }
 
 // Guarantee (configuration): An invalid command line gives the exit code 64.
