@@ -54,8 +54,6 @@ fn standard_terms(package: &Value) -> anyhow::Result<String> {
     let mut choices = licence.split(" OR ").flat_map(|choice| choice.split('/'));
     let terms = if choices.any(|choice| choice == "MIT") {
         &MIT[MIT.find(MIT_TERMS_START).context("LICENSE-MIT has no terms")?..]
-    } else if licence == "Apache-2.0" {
-        include_str!("../../LICENSE-APACHE")
     } else if licence == "0BSD" {
         "This licence asks for no notice.\n"
     } else {
@@ -66,7 +64,7 @@ fn standard_terms(package: &Value) -> anyhow::Result<String> {
 
 /// Code that a crate bundles, such as a C library, has its own files in a subfolder.
 fn notices_in(folder: &Path) -> anyhow::Result<Vec<String>> {
-    let names = "( -iname licen[cs]e* -o -iname copying* -o -iname copyright* -o -iname notice* )";
+    let names = "( -iname *licen[cs]e* -o -iname copying* -o -iname copyright* -o -iname notice* )";
     let mut find = words(&format!("find . -type f {names} ! -name *.rs"));
     let read = |name| Ok(String::from_utf8_lossy(&fs::read(folder.join(name))?).into_owned());
     output(find.current_dir(folder))?.lines().map(read).collect()

@@ -128,11 +128,11 @@ fn rewrite(
     }
     let name = line.command_name();
     if program == Program::Synod
-        && name.is_empty()
+        && (name.is_empty() || name == SERVE)
         && let Some(flag) = misplaced
     {
         return refused(format!(
-            "--{flag} is a flag of a member; put `serve` before it: synod serve --{flag} ..."
+            "--{flag} is a flag of a member; it must follow `serve`: synod serve --{flag} ..."
         ));
     }
     // Containers set the variables for etcdctl beside the member and its proxy.

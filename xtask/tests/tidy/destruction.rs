@@ -193,7 +193,30 @@ const ACTS: &[Act] = &[
         callers: &["database/datadir/src/force.rs", "database/startup/src/serving/force.rs"],
         is_in_manual: true,
     },
-    // The server's function of this name asks nobody, so only that of `serving` may be called.
+    Act {
+        calls: &[".repair_alone(", ".replay_last_copy("],
+        callers: &["database/datadir/src/salvage.rs"],
+        is_in_manual: true,
+    },
+    Act {
+        calls: &["holdings.clear_step("],
+        callers: &[
+            "database/database/src/replica/sharding/upkeep.rs",
+            "database/database/src/replica/state/shards.rs",
+        ],
+        is_in_manual: false,
+    },
+    Act {
+        calls: &["set_diverged_aside("],
+        callers: &[
+            "database/datadir/src/check.rs",
+            "database/startup/src/serving/recovery.rs",
+            "program/synod/src/commands/serve.rs",
+        ],
+        is_in_manual: false,
+    },
+    Act { calls: &["upload.abort("], callers: &["database/backup/src/writer/upkeep.rs"], is_in_manual: true },
+    // This caller uses the function of `serving`. The server's function of this name has no inquiry.
     Act {
         calls: &["force_new_cluster("],
         callers: &["program/synod/src/commands/serve.rs"],

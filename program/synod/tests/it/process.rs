@@ -55,8 +55,7 @@ fn the_flags_of_a_member_point_to_serve() {
     let machine = Machine::new();
     machine.fails("synod --name n1 --data-dir d", 64, "synod serve --name");
     // Other commands have such flags too, which may stand before them.
-    let (_, _, errors) = machine.run("synod --data-dir=d defrag");
-    assert!(!errors.contains("synod serve --data-dir"), "{errors}");
+    assert!(machine.ok("synod --data-dir=d defrag --help").contains("synod defrag"));
 }
 
 #[test]
