@@ -166,7 +166,7 @@ fn refusal(config: &ServeConfig, error: &ServeError) -> Failure {
             let directories = std::iter::once(&config.data_dir).chain(&config.wal_dir);
             let paths = directories.map(|path| std::path::absolute(path).unwrap_or_else(|_| path.clone()));
             let names = Vec::from_iter(paths.map(|path| path.display().to_string()));
-            format!(". Give the user {user} read and write access to {}", names.join(" and "))
+            format!(". Give the user {user} read and write access to everything in {}", names.join(" and "))
         }
         _ => String::new(),
     };

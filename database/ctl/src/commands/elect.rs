@@ -56,8 +56,9 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 /// Waits to become the leader, and stays it until a signal arrives or the session's lease is lost.
 /// Closing the session revokes the lease, which ends the candidacy.
 async fn campaign(context: &Context, client: &Client, name: &str, proposal: &str) -> Result<Exit, Failure> {
-    let mut signals = Signals::listen()?;
     let mut session = Session::open(client, DEFAULT_TTL_SECONDS).await?;
+    // Until now there was nothing to release, so a signal could end the process at once.
+    let mut signals = Signals::listen()?;
     let lease = session.lease;
     // The lease is renewed only while `session.lost()` is polled.
     let result = tokio::select! {

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use crate::machine::{Machine, PEER, PLAIN, serve};
+use crate::machine::{Machine, PEER, PLAIN, serve, wait_for};
 
 #[test]
 fn help_and_version_are_data() {
@@ -51,6 +51,21 @@ fn a_command_under_a_lock_keeps_the_setting_for_huge_pages() {
 }
 
 #[test]
+fn a_signal_ends_a_lock_or_an_election_that_still_connects() {
+    let machine = Machine::new();
+    for command in ["lock name", "elect name proposal"] {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let flags =
+            format!("--endpoints {} --dial-timeout 1h --command-timeout 1h", silent.local_addr().unwrap());
+        let mut client = machine.start(&format!("unset ETCDCTL_ENDPOINTS; exec synod {command} {flags}"));
+        silent.set_nonblocking(true).unwrap();
+        let _connection = wait_for(|| silent.accept().map_err(|error| format!("{error}: {}", client.log())));
+        client.terminate();
+        assert_eq!(client.wait(), None, "{command}");
+    }
+}
+
+#[test]
 fn the_flags_of_a_member_point_to_serve() {
     let machine = Machine::new();
     machine.fails("synod --name n1 --data-dir d", 64, "synod serve --name");
@@ -68,7 +83,7 @@ fn a_data_directory_without_permission_gets_a_remedy() {
         return;
     }
     let member = serve("a", PLAIN, PEER, "--data-dir closed/a").replacen("exec", before, 1);
-    let remedy = format!("read and write access to {}", machine.path("closed/a").display());
+    let remedy = format!("read and write access to everything in {}", machine.path("closed/a").display());
     machine.fails(&format!("mkdir -m 555 closed; {member}"), 70, &remedy);
 }
 
