@@ -15,7 +15,7 @@ struct Act {
     calls: &'static [&'static str],
     callers: &'static [&'static str],
     /// Whether the manual must link each caller. Otherwise they only write their own output or
-    /// temporary files.
+    /// temporary files, or run a step that the manual has under another link.
     is_in_manual: bool,
 }
 
