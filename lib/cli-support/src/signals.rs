@@ -48,7 +48,9 @@ impl Signals {
     /// Waits for a signal.
     pub async fn next(&mut self) {
         match &mut self.terminate {
-            None => _ = self.interrupt.recv().await,
+            None => {
+                self.interrupt.recv().await;
+            }
             Some(terminate) => tokio::select! {
                 _ = self.interrupt.recv() => {}
                 _ = terminate.recv() => {}

@@ -57,7 +57,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 /// Closing the session revokes the lease, which ends the candidacy.
 async fn campaign(context: &Context, client: &Client, name: &str, proposal: &str) -> Result<Exit, Failure> {
     let mut session = Session::open(client, DEFAULT_TTL_SECONDS).await?;
-    // Until now there was nothing to release, so a signal could end the process at once.
+    // Without a session there is nothing to release, so the handlers come after it.
     let mut signals = Signals::listen()?;
     let lease = session.lease;
     // The lease is renewed only while `session.lost()` is polled.

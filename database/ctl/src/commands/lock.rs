@@ -54,7 +54,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let client = context.client()?;
     block_on(async {
         let mut session = Session::open(&client, arguments.ttl).await?;
-        // Until now there was nothing to release, so a signal could end the process at once.
+        // Without a session there is nothing to release, so the handlers come after it.
         let mut signals = Signals::listen()?;
         let result = hold(context, &client, arguments, &mut session, &mut signals).await;
         session.close().await;
